@@ -33,7 +33,7 @@ type Missing struct {
 }
 
 func (m *Missing) Error() string {
-	return fmt.Sprintf("lines before number %d are missing, through number %d: line %d of %s says that %v",
+	return fmt.Sprintf("lines before number %d are missing, through number %d: line %d of %s reports that %v",
 		m.Event.Seq, m.Through, m.Event.Seq, m.Event.Time.Format(time.RFC3339), m.Event.Detail["reason"])
 }
 

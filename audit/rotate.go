@@ -139,7 +139,7 @@ func (l *Log) rotate() error {
 	}
 	line, err := bufio.NewReaderSize(io.NewSectionReader(l.f, 0, l.head.size), MaxLine).ReadSlice('\n')
 	if err != nil {
-		return nil //nolint:nilerr // the log goes on in this file, and whoever verifies it names what is wrong
+		return nil //nolint:nilerr // the log goes on in this file, and verification reports what is wrong
 	}
 	e, err := decode(line)
 	if err != nil {

@@ -265,7 +265,7 @@ func (v *verifier) checkConfirmations(t Trust) error {
 		}
 	}
 	if len(v.r.Confirmed) < 2 {
-		return errors.New("no second member has confirmed it, so it rests on the word of one machine: have another one made while two members are there")
+		return errors.New("no second member has confirmed it, so it relies on one member alone: have another one made while two members are there")
 	}
 	points := slices.SortedFunc(maps.Keys(claims), func(a, b seal.Point) int { return strings.Compare(a.String(), b.String()) })
 	for _, l := range v.order {

@@ -148,7 +148,7 @@ def verify(archive, given=None, words=None, heads=()):
     need(packer in trusted, f"it was packed by {packer[0]} with a key that is not one of yours, and that no two members have named")
     confirms = [(log.member, e) for log in logs if log.key in trusted for e in log.events if (e["kind"], e.get("what"), e.get("archive")) == ("log-used", "archive", this)]
     members = sorted({member for member, _ in confirms})
-    need(len(members) > 1, "no second member has confirmed it, so it rests on the word of one machine")
+    need(len(members) > 1, "no second member has confirmed it, so it relies on one member alone")
     for member, e in confirms:
         need(e["for"] == (words or confirms[0][1]["for"]), f"{member} has confirmed it for another purpose: {e['for']}")
     claims = [(member, point) for member, e in confirms for point in re.findall(POINT, " ".join(e["heads"]))] + [("", point) for point in heads]

@@ -42,7 +42,7 @@ import (
 const Level = 6
 
 // ErrOutdated means that the cluster's log requires a higher level than this binary supports.
-var ErrOutdated = errors.New("this program is too old for the cluster")
+var ErrOutdated = errors.New("this version of Pollux is too old for the cluster")
 
 // levelSeparator separates the version from the level in Member.Version. The level is stored there because level 1 voters
 // accept any text in that field, but no additional field.

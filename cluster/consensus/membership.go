@@ -216,7 +216,7 @@ func (f *fsm) checkRemoved(raftID string) error {
 	if !slices.Contains(f.membership.Removed, raftID) || f.membership.Members[name].RaftID == raftID {
 		return nil
 	}
-	return fmt.Errorf("%w: its own log says that %s was removed from the cluster", ErrRemoved, name)
+	return fmt.Errorf("%w: its own log shows that %s was removed from the cluster", ErrRemoved, name)
 }
 
 func (r *membership) isRevoked(serial string) bool { return slices.Contains(r.Revoked, serial) }

@@ -76,7 +76,7 @@ func (n *Node) checkOwnCertificate() {
 	notice := n.fsm.membership.checkCertificate(pki.Peer{Name: self.Name, Role: self.Role, Serial: n.o.Identity.Serial()})
 	n.fsm.mu.RUnlock()
 	if notice != nil {
-		n.markRemoved(fmt.Errorf("%w: its own log says that %w", ErrRemoved, notice))
+		n.markRemoved(fmt.Errorf("%w: its own log shows that %w", ErrRemoved, notice))
 	}
 }
 

@@ -49,7 +49,7 @@ func TestNext(t *testing.T) {
 			p.Guests[0].Named, p.Hosts[2].Named, p.Hosts[3].Named = Storage{"bulk": 2 * gib}, Storage{"bulk": gib}, Storage{"bulk": 2 * gib}
 		}, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"a network counts most": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].NoNetwork = Set{2: true} }, "g0 gets a replica on d: it has no replica, and b is lost"},
-		"protection goes before rooms and distance": {"ab8 cd8", func(p *Pool, r []*Rule) {
+		"protection goes before server rooms and distance": {"ab8 cd8", func(p *Pool, r []*Rule) {
 			lose(p, 0, 1)
 			r[0].Rooms, r[0].Apart = 2, []string{"g1"}
 		}, "g0 gets a replica on c: it has no replica, and b is lost"},
@@ -70,7 +70,7 @@ func TestNext(t *testing.T) {
 		"not during its maintenance": {"ab8", func(p *Pool, _ []*Rule) {
 			p.Guests[0].Pinned, p.Hosts[3].ClosedReason = Set{3: true}, "d is in maintenance"
 		}, ""},
-		"not into the primary's room": {"ab8", func(p *Pool, r []*Rule) {
+		"not into the primary's server room": {"ab8", func(p *Pool, r []*Rule) {
 			p.Guests[0].Pinned, r[0].Rooms = Set{3: true}, 2
 			p.Hosts[0].Room, p.Hosts[1].Room, p.Hosts[3].Room = "north", "south", "north"
 		}, ""},
@@ -177,14 +177,14 @@ func TestInstead(t *testing.T) {
 
 func TestRuleCheck(t *testing.T) {
 	for want, r := range map[string]Rule{
-		"":                {Hosts: []string{"a", "b"}, Labels: []string{"ssd_1"}, Apart: []string{"other"}, Rooms: 2},
-		"one host":        {Hosts: []string{"a"}},
-		"a twice":         {Hosts: []string{"a", "a"}},
-		"the limit is 16": {Labels: make([]string, MaxLabels+1)},
-		"label or room":   {Labels: []string{"North Wing"}},
-		"from itself":     {Apart: []string{"g"}},
-		"a guest's name":  {Apart: []string{""}},
-		"not -1":          {Rooms: -1},
+		"":                     {Hosts: []string{"a", "b"}, Labels: []string{"ssd_1"}, Apart: []string{"other"}, Rooms: 2},
+		"one host":             {Hosts: []string{"a"}},
+		"a twice":              {Hosts: []string{"a", "a"}},
+		"the limit is 16":      {Labels: make([]string, MaxLabels+1)},
+		"label or server room": {Labels: []string{"North Wing"}},
+		"from itself":          {Apart: []string{"g"}},
+		"a guest's name":       {Apart: []string{""}},
+		"not -1":               {Rooms: -1},
 	} {
 		if err := r.Check("g"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", r, err, want)

@@ -17,10 +17,10 @@ func (s Spec) HardwareDifferences(other Spec) (diffs []string) {
 		}
 	}
 	compare("size of memory", a.MemoryBytes, b.MemoryBytes)
-	compare("number of processors", a.CPUs, b.CPUs)
-	compare("model of processor", a.CPU, b.CPU)
+	compare("number of vCPUs", a.CPUs, b.CPUs)
+	compare("CPU model", a.CPU, b.CPU)
 	compare("disks", Spec{Disks: a.Disks}, Spec{Disks: b.Disks})
-	compare("network cards", Spec{Nets: a.Nets}, Spec{Nets: b.Nets})
+	compare("NICs", Spec{Nets: a.Nets}, Spec{Nets: b.Nets})
 	compare("identity", a.Identity, b.Identity)
 	compare("Secure Boot or TPM", a.Trust, b.Trust)
 	compare("screen", a.Screen, b.Screen)

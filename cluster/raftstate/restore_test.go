@@ -89,10 +89,10 @@ func TestUnlike(t *testing.T) {
 		"": func(s *Spec) {
 			s.Hosts, s.StopMS, s.CPU.Policy, s.ClockOffset, s.Nets[0].Bridge, s.Nets[0].Pulled = nil, 5, "host", 7, "dmz", true
 		},
-		"size of memory, model of processor": func(s *Spec) { s.MemoryBytes, s.CPU.Model = 2*s.MemoryBytes, "another" },
-		"disks":                              func(s *Spec) { s.Disks[0].SizeBytes *= 2 },
-		"network cards":                      func(s *Spec) { s.Nets = nil },
-		"hardware":                           func(s *Spec) { s.CDROM.Drive = true },
+		"size of memory, CPU model": func(s *Spec) { s.MemoryBytes, s.CPU.Model = 2*s.MemoryBytes, "another" },
+		"disks":                     func(s *Spec) { s.Disks[0].SizeBytes *= 2 },
+		"NICs":                      func(s *Spec) { s.Nets = nil },
+		"hardware":                  func(s *Spec) { s.CDROM.Drive = true },
 	} {
 		now := s.Clone()
 		change(&now)

@@ -17,9 +17,9 @@ const MaxCommandBytes = 256 << 10
 
 var (
 	// ErrSnapshot means that a snapshot can't be restored.
-	ErrSnapshot = errors.New("pact snapshot")
+	ErrSnapshot = errors.New("Raft state snapshot")
 	// ErrCommand means that a log entry is not a valid command.
-	ErrCommand = errors.New("pact command")
+	ErrCommand = errors.New("Raft state command")
 )
 
 type snapshot struct {
@@ -101,7 +101,7 @@ func (a Assignment) Check() error {
 	switch a.Mode {
 	case Stopped:
 		if !a.Replica.IsZero() || len(a.Gone) > 0 {
-			return errors.New("stopped, yet with a replica or parties that are gone")
+			return errors.New("stopped, yet with a replica or processes that are gone")
 		}
 	case Solo:
 		if !has(a.Primary) || !a.Replica.IsZero() {
@@ -136,7 +136,7 @@ func (a Assignment) Check() error {
 		return errors.New("no host has the current disk")
 	}
 	if a.PrimaryTerm > a.Term || a.CurrentDisk.Term > a.Term || a.BaseTerm > a.Term {
-		return fmt.Errorf("tenure %d, current disk of term %d, base of term %d at term %d", a.PrimaryTerm, a.CurrentDisk.Term, a.BaseTerm, a.Term)
+		return fmt.Errorf("primary since term %d, current disk of term %d, base of term %d at term %d", a.PrimaryTerm, a.CurrentDisk.Term, a.BaseTerm, a.Term)
 	}
 	for i, p := range a.Gone {
 		if (p != a.Primary && p != a.Replica) || p.IsZero() || slices.Contains(a.Gone[:i], p) {

@@ -114,7 +114,7 @@ func demoInitCommand() *cobra.Command {
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := testbed.RunInit(os.Stdin, os.Stdout); err != nil {
-				return fmt.Errorf("keeper: %w", err)
+				return fmt.Errorf("init process: %w", err)
 			}
 			return nil
 		},

@@ -186,7 +186,7 @@ func (p *app) showEvents(cmd *cobra.Command, o *eventsOptions) error {
 			return failed
 		}, damaged)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the user ended it; what the call says of that is of no interest
+			return nil //nolint:nilerr // the user ended it; the resulting error is of no interest
 		}
 		switch {
 		case failed != nil:

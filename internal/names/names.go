@@ -55,7 +55,7 @@ var (
 		what: "a storage name", form: user.form, maxBytes: 32, allowed: user.allowed, alnumEnds: true, example: "bulk",
 	}
 	label = rule{
-		what: "a host's label or room", form: user.form, maxBytes: user.maxBytes, allowed: user.allowed, alnumEnds: true, example: "north",
+		what: "a host's label or server room", form: user.form, maxBytes: user.maxBytes, allowed: user.allowed, alnumEnds: true, example: "north",
 	}
 	probe = rule{
 		what: "a probe's name", form: guest.form, maxBytes: guest.maxBytes, allowed: guest.allowed, alnumEnds: true, example: "ehr-sql",

@@ -62,7 +62,7 @@ type Mark struct {
 // Errors of this package.
 var (
 	// ErrDamaged means that a mark cannot be read. Its disk counts as inconsistent.
-	ErrDamaged = errors.New("disk mark is damaged")
+	ErrDamaged = errors.New("disk marker is damaged")
 	// ErrForbidden means that a guest must not start from a disk copy unless an operator accepts the loss.
 	ErrForbidden = errors.New("disk copy is not known to be current")
 )
@@ -81,7 +81,7 @@ func Read(disk string) (Mark, error) {
 	if err != nil && !errors.Is(err, unix.EIO) && !errors.Is(err, hostfile.ErrNoFile) {
 		// The process may be out of file descriptors or memory, for example. That must not count as damage, because a
 		// damaged disk's journal is discarded.
-		return bad, fmt.Errorf("read the disk mark: %w", err)
+		return bad, fmt.Errorf("read the disk marker: %w", err)
 	}
 	if err != nil {
 		return bad, fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -105,10 +105,10 @@ func Write(disk string, m Mark) error {
 	m.Format = format
 	b, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
-		return fmt.Errorf("encode the mark of %s: %w", disk, err)
+		return fmt.Errorf("encode the disk marker of %s: %w", disk, err)
 	}
 	if err := durable.Rewrite(Path(disk), append(b, '\n'), 0o600); err != nil {
-		return fmt.Errorf("write the mark of %s: %w", disk, err)
+		return fmt.Errorf("write the disk marker of %s: %w", disk, err)
 	}
 	return nil
 }

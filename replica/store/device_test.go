@@ -62,7 +62,7 @@ func TestLifeOfACopyOnADevice(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m := state(t, cfg); m.State != diskstate.Current || m.Term != 6 || m.Device == "" {
-		t.Errorf("mark of a copy on a device: %+v", m)
+		t.Errorf("marker of a copy on a device: %+v", m)
 	}
 
 	s = open(t, cfg)
@@ -134,7 +134,7 @@ func TestDevicesThatAreRefused(t *testing.T) {
 	if err := os.WriteFile(cfg.Disks[0].Path+".mark", []byte("?"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refuse(t, cfg, "remove the mark")
+	refuse(t, cfg, "remove the marker")
 
 	if err := os.Remove(cfg.Disks[0].Path + ".mark"); err != nil {
 		t.Fatal(err)

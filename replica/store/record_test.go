@@ -152,11 +152,11 @@ func unwritable(t *testing.T, s *Store) {
 // Any change to a disk while no guest uses it invalidates its record.
 func TestForeignHands(t *testing.T) {
 	for name, change := range map[string]func(path string) error{
-		"":                func(string) error { return nil },
-		"while no guest":  func(path string) error { return os.WriteFile(path, bytes.Repeat([]byte{1}, diskBytes), 0o600) },
-		"is new, or":      os.Remove,
-		"mark is damaged": func(path string) error { return os.WriteFile(path+".mark", []byte("?"), 0o600) },
-		"just begun":      func(path string) error { return os.Remove(filepath.Join(filepath.Dir(path), changesFile)) },
+		"":                  func(string) error { return nil },
+		"while no guest":    func(path string) error { return os.WriteFile(path, bytes.Repeat([]byte{1}, diskBytes), 0o600) },
+		"is new, or":        os.Remove,
+		"marker is damaged": func(path string) error { return os.WriteFile(path+".mark", []byte("?"), 0o600) },
+		"just begun":        func(path string) error { return os.Remove(filepath.Join(filepath.Dir(path), changesFile)) },
 		"has been replaced": func(path string) error {
 			b, err := os.ReadFile(path)
 			if err != nil {

@@ -161,7 +161,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 			return nil, err
 		}
 		if !known || disk.Created {
-			doubt = fmt.Sprintf("%s of this host is new, or its mark is damaged", filepath.Base(d.Path))
+			doubt = fmt.Sprintf("%s of this host is new, or its marker is damaged", filepath.Base(d.Path))
 		}
 		s.marks = append(s.marks, m)
 		writable = writable || !d.ReadOnly
@@ -228,7 +228,7 @@ func (s *Store) readMark(d *Disk) (m diskstate.Mark, known bool, err error) {
 			return m, false, err
 		}
 	case !known && d.device != nil:
-		return m, false, fmt.Errorf("%w. It is therefore unknown whether the copy is on %s, to which %s points: if it is, remove the mark", err, d.device.Node(), d.Name())
+		return m, false, fmt.Errorf("%w. It is therefore unknown whether the copy is on %s, to which %s points: if it is, remove the marker file", err, d.device.Node(), d.Name())
 	}
 	if d.Created && m.State != diskstate.None {
 		// The mark describes a file that no longer exists. The new one is empty.

@@ -52,7 +52,7 @@ var SetPlacement = declare(Declaration{
 	settings := c.d.Placer().Settings()
 	if settings.On = q.On; q.PatienceSeconds != 0 {
 		if d := seconds(q.PatienceSeconds); d < scheduler.MinHostTimeout || d > scheduler.MaxHostTimeout {
-			return nil, console.Errorf(console.CodeInvalid, "patience of %v seconds: the wait for a lost host must be between a second and a week", q.PatienceSeconds)
+			return nil, console.Errorf(console.CodeInvalid, "a timeout of %v seconds: the wait for a lost host must be between a second and a week", q.PatienceSeconds)
 		}
 		settings.HostTimeoutSeconds = q.PatienceSeconds
 	}

@@ -325,7 +325,7 @@ func TestTheTableFitsTheRoutes(t *testing.T) {
 
 // ways counts the entry points in each file: the table, and what a machine that is not a cluster member serves at its
 // Unix socket.
-var ways = map[string]int{"routes.go": 1, "../../console/apart.go": 3}
+var ways = map[string]int{"routes.go": 1, "../../console/inactive.go": 3}
 
 // There is no way into this package's answers but through the table.
 func TestTheTableIsTheOnlyWayIn(t *testing.T) {

@@ -82,7 +82,7 @@ func (s *sleeper) goesBack(replica string) {
 	s.must("", "stop", "--force", "--yes")
 	s.snapshot(false, "needs a running guest", "create", "x", "--memory")
 	s.must("", "set", "--cpus", "2")
-	s.snapshot(false, "has changed since: number of processors", "revert", n.Name, "--yes")
+	s.snapshot(false, "has changed since: number of vCPUs", "revert", n.Name, "--yes")
 	s.snapshot(true, "the disks of snapshot", "revert", n.Name, "--disks-only", "--dry-run")
 	s.must("", "set", "--cpus", "1")
 

@@ -242,7 +242,7 @@ func (m *move) describeGap() string {
 	}
 	switch {
 	case s.AnnounceUS == nil:
-		to, more = "the moment when the guest ran", more+fmt.Sprintf(" The guest had sent no frame when the record was written, %v later at most.", FrameWait)
+		to, more = "the time when the guest ran", more+fmt.Sprintf(" The guest had sent no frame when the record was written, %v later at most.", FrameWait)
 	case s.Resent == 0:
 		more += " The last phase includes any time in which the guest had nothing to send."
 	}

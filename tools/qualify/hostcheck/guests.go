@@ -75,7 +75,7 @@ func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Du
 		case errors.Is(ctx.Err(), context.Canceled):
 			return nil, err
 		case err != nil: // a host that cannot create a cluster in namespaces may still be fit
-			return []qualify.Check{hostrules.ThroughputQuestion.Warning("measurement failed: "+err.Error(), "Run pollux bench --only P2a,P3 for details.")}, nil //nolint:nilerr // the check tells of it
+			return []qualify.Check{hostrules.ThroughputQuestion.Warning("measurement failed: "+err.Error(), "Run pollux bench --only P2a,P3 for details.")}, nil //nolint:nilerr // the check reports the error
 		}
 		return []qualify.Check{hostrules.Throughput(figures)}, nil
 	}})

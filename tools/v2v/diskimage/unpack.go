@@ -104,7 +104,7 @@ var errEnough = errors.New("that is enough to know")
 func (j *job) fits(ctx context.Context, written int64) (counted bool, err error) {
 	free, total, err := j.freeSpace(j.to.dir)
 	if err != nil {
-		return false, nil //nolint:nilerr // the next write will tell
+		return false, nil //nolint:nilerr // the next write reports the error
 	}
 	rest := float64(written) * (float64(j.from.n)/float64(max(j.done, 1)) - 1)
 	if written < suspiciousRatio*j.from.n && rest < float64(free) && free > total/10 {

@@ -228,7 +228,7 @@ func (p *Profile) line(s string) error {
 	case "msr":
 		return f.msr(&k.MSRs)
 	default:
-		return fmt.Errorf("%q is no word of a profile", short(key))
+		return fmt.Errorf("%q is not a profile keyword", short(key))
 	}
 	return f.end()
 }

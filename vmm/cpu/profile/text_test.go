@@ -64,7 +64,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 	for _, tc := range []struct{ name, old, new, want string }{
 		{"another file", "pollux-profile 1", "#!/bin/sh", `line 1: "#!/bin/sh" where "pollux-profile 1" is expected`},
 		{"a later version", "pollux-profile 1", "pollux-profile 2", "line 1:"},
-		{"an unknown word", "tsc 2794750", "serial 1234", `line 7: "serial" is no word of a profile`},
+		{"an unknown keyword", "tsc 2794750", "serial 1234", `line 7: "serial" is not a profile keyword`},
 		{"no number", "2794750", "fast", `line 7: "fast" is not a number`},
 		{"a leaf that was cut off", " 69746e65\ncpuid", "\ncpuid", "line 9: it ends too early"},
 		{"a leaf with more", " 69746e65\ncpuid", " 69746e65 1\ncpuid", `line 9: "1" is too much`},
@@ -74,7 +74,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		{"a register's letters", "l--", "gl-", `line 17: "gl-" is not made of`},
 		{"another alphabet", "small one", "kleines Stück", "line 2: it is longer than 1024 bytes, or has other characters"},
 		{"a long line", "small one", strings.Repeat("x", 2000), "line 2: it is longer"},
-		{"nothing behind a word", "bugs sysret_ss_attrs spectre_v1", "bugs", `line 6: "bugs" has no value`},
+		{"nothing after a keyword", "bugs sysret_ss_attrs spectre_v1", "bugs", `line 6: "bugs" has no value`},
 		{"KVM without a kernel", "kernel 6.1.0-28-amd64\n", "", "but no kernel"},
 		{"too long", "# of", strings.Repeat("# of\n", MaxBytes/5), "more than 262144 bytes"},
 		{"too many lines", "# of", strings.Repeat("# of\n", 3000) + "# of", "line 2050: more than 2048 lines of the kind"},

@@ -202,7 +202,7 @@ func (r *report) skipped(name string) string {
 	switch {
 	case !r.ready:
 	case name == checkDeadline && r.features&hasDeadline == 0:
-		return "the processor's timers have no deadline mode here"
+		return "the CPU's timers have no deadline mode here"
 	case name == checkAVX && r.features&hasAVX == 0, name == checkAVX512 && r.features&hasAVX512 == 0:
 		if r.features&losesXCR0 != 0 {
 			return lost
