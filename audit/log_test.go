@@ -111,7 +111,7 @@ func TestAppendRefuses(t *testing.T) {
 	}
 	mustAppend(t, l, Event{Kind: Fault})
 	if s, err := Verify(path); err != nil || s.Events != 1 {
-		t.Errorf("after the refusals: %+v, %v", s, err)
+		t.Errorf("after the rejections: %+v, %v", s, err)
 	}
 	l.Close()
 	if err := l.Append(t.Context(), Event{Kind: Fault}); !errors.Is(err, ErrClosed) {

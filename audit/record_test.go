@@ -402,7 +402,7 @@ func TestRefusalsKeepTheirAddress(t *testing.T) {
 		}
 		for address, n := range counted {
 			if total += n; n > tries && address != severalAddresses {
-				t.Errorf("%s: %d refusals of %s", key, n, address)
+				t.Errorf("%s: %d rejections of %s", key, n, address)
 			}
 		}
 		if total != addresses*tries || len(counted) <= maxAccessBursts {

@@ -74,7 +74,7 @@ func TestSyncedAfterALongOutage(t *testing.T) {
 		b.r.get(func() { b.r.gone = false })
 		b.untilMode("protected")
 		if b.r.fills != 2 || b.r.resumes != 0 {
-			t.Errorf("%d fills, %d resumptions", b.r.fills, b.r.resumes)
+			t.Errorf("%d syncs, %d resumptions", b.r.fills, b.r.resumes)
 		}
 		b.close()
 	})

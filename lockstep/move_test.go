@@ -127,7 +127,7 @@ func TestStreamMovesToAnotherLink(t *testing.T) {
 		if s.Mode != "protected" || !s.Links[1].Used || s.Links[0].State != "down" {
 			t.Errorf("%s, %+v", s.Mode, s.Links)
 		}
-		b.until("people are told", func() bool {
+		b.until("it is reported", func() bool {
 			b.h.mu.Lock()
 			defer b.h.mu.Unlock()
 			return len(b.h.links) == 1 && b.h.links[0].Address == "b:1" && b.h.links[0].State == "down"

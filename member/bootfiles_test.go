@@ -129,7 +129,7 @@ func TestBootFiles(t *testing.T) {
 	if err := create(a.client, "other", allowed, ""); err != nil {
 		t.Errorf("a file that both allow: %v", err)
 	}
-	a.eventually("the event log has the reason in the words of the status", func() bool {
+	a.eventually("the event log has the reason as worded in the status", func() bool {
 		events, err := a.client.Events(ctx, 200, "g")
 		g, err2 := a.client.Guest(ctx, "g")
 		return errors.Join(err, err2) == nil && slices.ContainsFunc(events, func(e console.Event) bool {

@@ -218,7 +218,7 @@ func TestARevokedHost(t *testing.T) {
 
 	reportsRevoked := func() {
 		t.Helper()
-		b.eventually("b says that it was revoked, and what to do", func() bool {
+		b.eventually("b reports that it was revoked, and what to do", func() bool {
 			s, err := b.client.Status(ctx)
 			return err == nil && !s.Quorum.Healthy && len(s.Alarms) == 1 && strings.Contains(s.Alarms[0], "b was removed or revoked") && strings.Contains(s.Alarms[0], "`pollux token b --role host`")
 		})
@@ -239,7 +239,7 @@ func TestARevokedHost(t *testing.T) {
 	if err := os.Remove(marker); err != nil { // as in a state directory that was restored from before
 		t.Fatal(err)
 	}
-	recovers("a says that it was revoked")
+	recovers("a reports that it was revoked")
 	a.stop()
 	w.stop()
 	recovers("nobody answers")

@@ -131,14 +131,14 @@ func TestALostHostIsPoweredOff(t *testing.T) {
 }
 
 // An operator's assertion that a host is off does not override a fence agent that reports it on.
-func TestAWordAgainstTheAgents(t *testing.T) {
+func TestAnAssertionDoesNotOverrideTheAgent(t *testing.T) {
 	t.Parallel()
 	a, b, dir, g := fenceableTrio(t)
 	ctx := t.Context()
 	loseBoth(t, g, a, b)
 	startRequest := console.StartRequest{Host: "b", AcceptLoss: "whatever a has", HostsOff: []string{"a"}, Operator: "op", Confirm: "g"}
 	if _, err := b.client.Start(ctx, "g", startRequest); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "reports that a is on") {
-		t.Errorf("a word against the agent's: %v", err)
+		t.Errorf("an assertion that contradicts the agent: %v", err)
 	}
 	if r, err := b.client.TestFence(ctx, console.FenceTestRequest{Host: "a", Off: true, EvenPrimary: true, Confirm: "a", Operator: "op"}); err != nil || r.Power != "off" || power(t, dir) != "off" {
 		t.Fatalf("%+v %v", r, err)

@@ -213,7 +213,7 @@ func TestAFailoverWhateverHangs(t *testing.T) {
 	if after > 4500*time.Millisecond { // ordinarily some hundredths of a second; who waits for any of that waits for five or for ever
 		t.Errorf("the failover took %v", after)
 	}
-	b.eventually("it says what is wrong", func() bool {
+	b.eventually("it reports what is wrong", func() bool {
 		return strings.Contains(b.alarms(), "this daemon's log can't be written")
 	})
 }

@@ -209,7 +209,7 @@ func TestForceIsReported(t *testing.T) {
 	if _, err := w.client.Start(ctx, "g", console.StartRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	a.sees("it is not told for ever", func(g *console.Guest) bool { return g.State == "protected" && g.Forced == "" })
+	a.sees("it is not reported for ever", func(g *console.Guest) bool { return g.State == "protected" && g.Forced == "" })
 }
 
 // A guest that takes no notice of its power button is shut down by its agent.

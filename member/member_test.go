@@ -447,7 +447,7 @@ func TestARequestToAcceptALoss(t *testing.T) {
 	loseBoth(t, g, a, b)
 	startRequest := console.StartRequest{Host: "b", AcceptLoss: "whatever a has", Operator: "op"}
 	if _, err := b.client.Start(ctx, "g", startRequest); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "a is off") {
-		t.Errorf("without a word on a: %v", err)
+		t.Errorf("without a message on a: %v", err)
 	}
 	startRequest.HostsOff = []string{"a"}
 	if _, err := b.client.Start(ctx, "g", startRequest); !isCode(err, console.CodeNeedsConfirmation) {

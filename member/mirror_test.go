@@ -108,7 +108,7 @@ func TestAMirroredGuestIsNeverCalledProtected(t *testing.T) {
 	r, err := slareport.New("", time.Now(), month)
 	succeeds(t, err)
 	check("the report", fmt.Sprint(r.Headline(), r.Remarks()), "Mirrored for")
-	check("a refusal", fmt.Sprint(second(a.client.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}))), "the guest is mirrored")
+	check("a rejection", fmt.Sprint(second(a.client.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}))), "the guest is mirrored")
 	requireError(t, "a memory snapshot", second(a.client.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "s", Memory: true})), console.CodeRefused, "omit the memory")
 
 	if ready, err := a.client.Readiness(ctx); err != nil || !ready.Safe || !ready.Hosts[0].MayEnd || a.alarm(alarms.GuestNotProtected, "") != nil {

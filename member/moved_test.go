@@ -81,7 +81,7 @@ func TestAllMembersMove(t *testing.T) {
 	}
 	w.cfg.Peers = []string{a.cfg.ClusterAddress, b.cfg.ClusterAddress}
 	a.start()
-	a.eventually("it says what to do", func() bool { return strings.Contains(a.alarms(), "a has not found b, w since its start") })
+	a.eventually("it reports what to do", func() bool { return strings.Contains(a.alarms(), "a has not found b, w since its start") })
 	if s, err := a.client.Status(t.Context()); err != nil || len(s.Members) != 3 || s.Quorum != (console.Quorum{Voters: 3, Reachable: 1, Needed: 2}) {
 		t.Errorf("a machine that is up alone reports %+v, %v", s, err)
 	}
@@ -215,7 +215,7 @@ func TestAWitnessThatIsStartedElsewhere(t *testing.T) {
 			}
 			notifications := w.underSystemd()
 			w.tries()
-			b.eventually("it says what the witness waits for", func() bool { return strings.Contains(b.alarms(), "w may have been copied or moved") })
+			b.eventually("it reports what the witness waits for", func() bool { return strings.Contains(b.alarms(), "w may have been copied or moved") })
 			w.waitForNotification(notifications, "this member's state was copied or moved")
 			w.eventually("it reports what it waits for", func() bool {
 				s, err := w.client.Status(t.Context())

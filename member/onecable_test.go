@@ -42,7 +42,7 @@ func TestAGuestStartsWhileTheOnlyCableIsDown(t *testing.T) {
 	reportsReason := func(g *console.Guest, host, address string) bool {
 		return strings.Contains(g.Detail, host+": no local interface has "+address)
 	}
-	g := a.sees("it runs alone, and both hosts say why", func(g *console.Guest) bool {
+	g := a.sees("it runs alone, and both hosts report why", func(g *console.Guest) bool {
 		return g.Mode == raftstate.Solo && reportsReason(g, "a", "10.78.2.1") && reportsReason(g, "b", "10.78.2.2")
 	})
 	t.Logf("%s: %s", g.State, g.Detail)

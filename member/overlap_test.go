@@ -33,7 +33,7 @@ func TestOverlappingOperations(t *testing.T) {
 		for _, dryRun := range []bool{true, false} {
 			answer, err := request(dryRun)
 			if want == conflicts.Refused {
-				p.w.eventually("the refusal names the operation", func() bool { // a host that answers late refuses with its own message
+				p.w.eventually("the error names the operation", func() bool { // a host that answers late refuses with its own message
 					if !isCode(err, console.CodeRefused) || strings.Contains(err.Error(), refusal) {
 						return true
 					}

@@ -166,8 +166,8 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	p.run()
 	first := p.made("0001", 1)
 	overQuota := func(c site.Copy) bool { return strings.Contains(c.Error, "quota of") && c.Time.IsZero() }
-	p.w.copyOf("g", "the sender hears of the quota", overQuota)
-	c.copyOf("g", "the receiver tells of the quota", overQuota)
+	p.w.copyOf("g", "the sender learns of the quota", overQuota)
+	c.copyOf("g", "the receiver reports the quota", overQuota)
 	p.w.siteAlarm(alarms.SiteCopyOld, "no complete copy of guest g at the site south")
 
 	// A new token ends the old one, and opens nothing but the deposit.

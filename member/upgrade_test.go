@@ -95,7 +95,7 @@ func agree(all map[string]*machine) {
 		return string(b)
 	}
 	for _, m := range all {
-		m.eventually("all members tell the same", func() bool { return captured(m) == captured(all["a"]) })
+		m.eventually("all members report the same", func() bool { return captured(m) == captured(all["a"]) })
 	}
 }
 
@@ -126,7 +126,7 @@ func TestSkippingARelease(t *testing.T) {
 			w.stop()
 			w.run = program.RunWitness
 			w.start()
-			w.eventually("the refusal", func() bool {
+			w.eventually("the rejection", func() bool {
 				s, err := w.client.Status(ctx)
 				return err == nil && strings.Contains(s.Apart, "a (version") && strings.Contains(s.Apart, "b (version") &&
 					strings.Contains(s.Apart, "Upgrade all members to "+versions.Released.Number)

@@ -123,7 +123,7 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 		t.Error(err)
 	}
 	if !logged("start", "member:b", "user:ada") || logged("start", "user:ada", "") {
-		t.Error("a's event log believes b's word for ada's")
+		t.Error("a's event log accepts b's claim to act for ada")
 	}
 	// A caller that also has the token of vera, a viewer, can't accept a loss in her name.
 	token, err := auth.ParseToken(viewer)
@@ -299,7 +299,7 @@ func TestUsers(t *testing.T) {
 	if s, err := b.client.Status(ctx); err != nil || !slices.ContainsFunc(s.Alarms, func(a string) bool { return strings.Contains(a, "the token of user brief expired") }) {
 		t.Errorf("%+v %v", s, err)
 	}
-	a.eventually("the refusal of vera is in a's event log", func() bool {
+	a.eventually("the rejection of vera is in a's event log", func() bool {
 		events, err := a.client.Events(ctx, 1000, "")
 		return err == nil && slices.ContainsFunc(events, func(e console.Event) bool {
 			return e.Kind == "access" && e.Actor == "user:vera" && strings.Contains(e.Detail["reason"].(string), "viewer")

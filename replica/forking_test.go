@@ -314,7 +314,7 @@ func TestAForkNeverCostsTheProtection(t *testing.T) {
 			go func() { _, _ = io.Copy(io.Discard, c) }()
 			_, _ = c.Write(bytes.Repeat([]byte{0xff}, 16))
 		}},
-		"it has no room": {spaceBytes: 64 << 10, fork: func(c net.Conn) { go func() { _, _ = io.Copy(io.Discard, c) }() }, why: fork.ErrBufferFull.Error()},
+		"it has no space": {spaceBytes: 64 << 10, fork: func(c net.Conn) { go func() { _, _ = io.Copy(io.Discard, c) }() }, why: fork.ErrBufferFull.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newForkRig(t, 1)

@@ -622,7 +622,7 @@ func TestAnotherKernelIsRefused(t *testing.T) {
 	}
 	r.settle()
 	if m, _ := diskstate.Read(r.disk); m != before {
-		t.Errorf("a refused stream has changed the disk's mark: %+v", m)
+		t.Errorf("a refused stream has changed the disk's marker: %+v", m)
 	}
 	if p := r.dial(checkpoint.Hello{Term: 1, Boot: same}); p.welcome.Refused != "" {
 		t.Errorf("refused: %q", p.welcome.Refused)

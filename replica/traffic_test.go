@@ -28,7 +28,7 @@ func (r *forkRig) follow() (open func() func() (fork.TrafficRecord, error)) {
 		here.Close()
 		served.Wait()
 	})
-	r.speaks([]byte("said before the moment"))
+	r.speaks([]byte("sent before the fork"))
 	return func() func() (fork.TrafficRecord, error) {
 		f, err := fork.Open(here, 0)
 		if err != nil {
@@ -64,7 +64,7 @@ func framesOf(e raftstate.Epoch, data [][]byte) (frames []checkpoint.Frame) {
 func TestAForkGetsTheTrafficSinceItsPointInTime(t *testing.T) {
 	r := newForkRig(t, 1)
 	large := bytes.Repeat([]byte("0123456789"), 6500)
-	r.receives(1, []byte("heard before the moment"))
+	r.receives(1, []byte("received before the fork"))
 	r.receives(2, []byte("ahead of its epoch"))
 	next := r.follow()()
 	r.receives(1, []byte("request"), large)

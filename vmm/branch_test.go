@@ -87,8 +87,8 @@ func takenBack(t *testing.T) {
 	}
 	start(t, m)
 	w.write(t)
-	counts("after a takeover", first+1, 12, 12)
-	counts("after a takeover", other, 0, 0)
+	counts("after a failover", first+1, 12, 12)
+	counts("after a failover", other, 0, 0)
 }
 
 // The CPU must not cache a translation that an epoch has changed.

@@ -212,7 +212,7 @@ func TestBothVerifiers(t *testing.T) {
 		"packed with an unknown key": {1, "with a key that is not one of yours", func(s *scene) { s.packer = x }},
 		"a head that has left":       {0, "", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).operation("jane", "mallory").head().Point} }},
 		"two members were in league": {1, "a head of yours has 2 records", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).operation("jane", "eve").head().Point} }},
-		"records that nobody has had": {0, "no other member has cosigned the last 2 records of a.", func(s *scene) {
+		"records that no member has had": {0, "no other member has cosigned the last 2 records of a.", func(s *scene) {
 			s.a.operation("late").names(x).sign(x)
 			s.more = []*diary{(&diary{by: x}).operation("x").sign()}
 		}},

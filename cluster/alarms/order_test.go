@@ -77,7 +77,7 @@ func TestFold(t *testing.T) {
 		{"thirty", make(30, GuestNotProtected, nil), []string{"30 guests are not protected as a result: g00, g01, g02, g03, g04, g05, g06, g07, g08, g09 and 20 more: `pollux alarm list` lists them"}},
 		{"hosts report them", make(5, GuestWaitsForSpace, nil), []string{"5 guests are waiting for disk space as a result: `pollux alarm list` lists them"}},
 		{"of two kinds", append(make(4, GuestDown, nil), make(5, GuestNotProtected, nil)[4:]...), []string{"4 guests are down as a result: g00, g01, g02, g03: `pollux alarm list` lists them", "g03", "g04"}},
-		{"somebody sees to each", make(4, GuestNotProtected, &Acknowledgement{By: "ada"}), []string{"g00", "g01", "g02", "g03"}},
+		{"each is acknowledged", make(4, GuestNotProtected, &Acknowledgement{By: "ada"}), []string{"g00", "g01", "g02", "g03"}},
 		{"each has its own cause", []Alarm{silent, {ID: "1", Code: GuestDown, Text: "1"}, {ID: "2", Code: GuestDown, Text: "2"}, {ID: "3", Code: GuestDown, Text: "3"}, {ID: "4", Code: GuestDown, Text: "4"}}, []string{"1", "2", "3", "4"}},
 	} {
 		var got []string

@@ -31,7 +31,7 @@ func TestAMonthAsItWas(t *testing.T) {
 		{"a guest that was never started", three(all, "3d stopped 2"), "", nil, "never: "},
 		{"a guest of another month", three(all, "-9d protected 2 a>b", "-1d stopped 2"), "2026-10", nil, "unheard of"},
 		{"a guest that failed to start for an hour", three(all, "3d stopped 2", "4d starts 2", "4d+60 protected 2 a>b"), "", nil, "05 00:00 to 01 00:00: 38820 protected, 60 down"},
-		{"a guest that nobody could start", three(5*1440, "3d stopped 2", "4d starts 2"), "", nil, "05 00:00 to 06 00:00: 1440 down"},
+		{"a guest that no host could start", three(5*1440, "3d stopped 2", "4d starts 2"), "", nil, "05 00:00 to 06 00:00: 1440 down"},
 		{"a member that was away for a week", []Record{
 			record(t, "a", all, "-1d protected 3 a>b", "7d+5 unprotected 3 a>b", "7d+15 protected 3 a>b"), record(t, "w", all, "-1d protected 2 a>b", "7d away 14d", "14d protected 2 a>b"),
 		}, "", nil, "01 00:00 to 01 00:00: 44630 protected, 10 unprotected"},

@@ -106,11 +106,11 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b"), record(t, "b", 60, "0 protected 2 a>b"), record(t, "w", 60, "0 down 1 a>b")},
 			"0-60 protected",
 		},
-		"all miss the guest, and its host says that it is protected": {
+		"all miss the guest, and its host reports that it is protected": {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b"), record(t, "b", 60, "0 down 1 a>b"), record(t, "w", 60, "0 down 1 a>b")},
 			"0-60 unprotected why-down",
 		},
-		"its host says that it ran, and the others heard of that host that it did not": {
+		"its host reports that it ran, and the others learned from that host that it did not": {
 			[]Record{record(t, "a", 60, "0 unprotected 3 a"), record(t, "b", 60, "0 down 2 a"), record(t, "w", 60, "0 down 2 a")},
 			"0-60 down why-down say b+w not a",
 		},
@@ -118,15 +118,15 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 			[]Record{record(t, "v", 60, "0 protected 2 a>b"), record(t, "w", 60, "0 down 2 a>b")},
 			"0-60 down why-down say w not v",
 		},
-		"the guest's host alone says that it is protected": {
+		"the guest's host alone reports that it is protected": {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b"), record(t, "b", 60, "0 protected 2 a>b", "20 unprotected 2 a>b", "30 protected 2 a>b"), record(t, "w", 60, "0 protected 2 a>b", "20 unprotected 2 a>b", "30 protected 2 a>b")},
 			"0-20 protected, 20-30 unprotected why-unprotected say b+w not a, 30-60 protected",
 		},
-		"the witness alone says that it is not": {
+		"the witness alone reports that it is not": {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b"), record(t, "b", 60, "0 protected 2 a>b"), record(t, "w", 60, "0 unprotected 2 a>b")},
 			"0-60 unprotected why-unprotected say w not a+b",
 		},
-		"the guest's host alone says that it is not": {
+		"the guest's host alone reports that it is not": {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b", "30 unprotected 3 a>b"), record(t, "b", 60, "0 protected 2 a>b"), record(t, "w", 60, "0 protected 2 a>b")},
 			"0-30 protected, 30-60 unprotected why-unprotected say a not b+w",
 		},
@@ -138,7 +138,7 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 			[]Record{record(t, "a", 90, "0 stopped 2", "10 starts 2", "11 unprotected 3 a")},
 			"0-11 stopped, 11-90 unprotected why-unprotected",
 		},
-		"a start after which nobody can run the guest": {
+		"a start after which no host can run the guest": {
 			[]Record{record(t, "a", 90, "0 stopped 2", "10 starts 2", "11 down 2")},
 			"0-10 stopped, 10-11 down not-started, 11-90 down why-down",
 		},

@@ -93,7 +93,7 @@ func TestWhatAMemberSees(t *testing.T) {
 		"down where it ran":               {pair, health.Health{State: health.Down, Reasons: reason}, "a", true, "", "down 2 host-silent b"},
 		"missed, and so is its host":      {unheard, health.Health{State: health.Down, Reasons: reason}, "b", true, "", "down 1 host-silent b"},
 		"deciding":                        {pair, health.Health{State: health.Deciding}, "a", true, "", "down 3 deciding"},
-		"ordered to start":                {requested, health.Health{State: health.Starting}, "a", true, Stopped, "stopped 2 starting"},
+		"requested to start":              {requested, health.Health{State: health.Starting}, "a", true, Stopped, "stopped 2 starting"},
 		"unreachable":                     {pair, health.Health{State: health.Protected, Unreachable: &reason[0]}, "a", true, "", "down 3 host-silent b"},
 		"a start that is refused":         {requested, health.Health{State: health.Starting, Reasons: []health.Reason{{Code: health.NotStarted, Host: "a"}}}, "w", true, Stopped, "stopped 2 not-started a"},
 		"started again":                   {pair, health.Health{State: health.Starting}, "a", true, Protected, "down 3 starting"},

@@ -67,7 +67,7 @@ func TestStories(t *testing.T) {
 			It is protected: it runs on host b, and host a holds its replica.
 			No action is needed.`,
 		},
-		"an order": {
+		"an operation": {
 			[]Event{event(99, "w", kindOperation, "what", "switchover", "by", "user:jane"), event(100, "a", kindSwitchover, "role", "replica", "to", "b/1"), event(100, "b", kindSwitchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
 			The guest paused briefly and kept its memory, disks and open connections.
@@ -91,7 +91,7 @@ func TestStories(t *testing.T) {
 			It is protected: it runs on host b, and host a holds its replica.
 			No action is needed.`,
 		},
-		"an order that a member has passed on": {
+		"an operation that a member has forwarded": {
 			[]Event{event(99, "w", kindOperation, "what", "start", "by", "member:b", "operator", "root"), event(100, "a", kindStart)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was started on host a.
 			root requested this at 2026-12-01 01:39:00 UTC.

@@ -81,9 +81,9 @@ func TestThreeVoters(t *testing.T) {
 	// b reaches only a, not the leader: its proposal goes through a.
 	w.set("b", "w", true)
 	b.must(raftstate.Command{Kind: raftstate.Disclaim, ID: "d1", Term: 2, By: pb})
-	a.sees("b's word", func(g raftstate.Assignment) bool { return len(g.Gone) == 1 })
+	a.sees("b's report", func(g raftstate.Assignment) bool { return len(g.Gone) == 1 })
 	w.set("b", "w", false)
-	b.sees("its own word", func(g raftstate.Assignment) bool { return len(g.Gone) == 1 })
+	b.sees("its own report", func(g raftstate.Assignment) bool { return len(g.Gone) == 1 })
 
 	// The leader is lost: the hosts elect, and go on; back again, it becomes the leader again.
 	wit.stop()
@@ -101,7 +101,7 @@ func TestThreeVoters(t *testing.T) {
 		t.Errorf("the loss of a host cost an election: term %d, was %d", now.Term, term)
 	}
 	b.start()
-	b.sees("the mark", func(g raftstate.Assignment) bool { return g.CurrentDisk == raftstate.DiskCopy{Host: "a", Term: 1} })
+	b.sees("the Mark command", func(g raftstate.Assignment) bool { return g.CurrentDisk == raftstate.DiskCopy{Host: "a", Term: 1} })
 }
 
 func TestAMinorityDoesNotKnow(t *testing.T) {
@@ -141,7 +141,7 @@ func TestAMinorityDoesNotKnow(t *testing.T) {
 	b.must(raftstate.Command{Kind: raftstate.Promote, ID: "t1", Term: 2, By: pb, Epoch: 9})
 	// a comes back, learns it, and its late question is refused.
 	w.isolate("a", false)
-	a.sees("the takeover", func(g raftstate.Assignment) bool { return g.Primary == pb && g.Term == 3 })
+	a.sees("the failover", func(g raftstate.Assignment) bool { return g.Primary == pb && g.Term == 3 })
 	var v raftstate.Verdict
 	eventually(t, "an answer for a", func() bool {
 		v, err = a.propose(raftstate.Command{Kind: raftstate.GoSolo, ID: "g1", Term: 2, By: pa})

@@ -29,13 +29,13 @@ func TestTheListOfSessionsHasSpace(t *testing.T) {
 		all  []docstore.Document
 		over int
 	}{
-		"over by themselves":                 {list(3, false, time.Hour, -time.Minute), 3},
-		"many that are over":                 {list(100, true, time.Hour, -time.Minute), maxRemovalsPerLogin},
-		"ended, and there is room":           {list(tombstoneThreshold, true, time.Hour, sessions.MaxKioskLifetime), 0},
-		"ended, and there is room but for 2": {list(tombstoneThreshold+2, true, time.Hour, sessions.MaxKioskLifetime), 2},
-		"ended, and there is no space":       {list(4096, true, time.Hour, sessions.MaxKioskLifetime), maxRemovalsPerLogin},
-		"ended just now":                     {list(4096, true, -2*time.Hour, sessions.MaxLifetime), 0},
-		"going on":                           {list(4096, false, 6*time.Hour, 6*time.Hour), 0},
+		"over by themselves":                  {list(3, false, time.Hour, -time.Minute), 3},
+		"many that are over":                  {list(100, true, time.Hour, -time.Minute), maxRemovalsPerLogin},
+		"ended, and there is space":           {list(tombstoneThreshold, true, time.Hour, sessions.MaxKioskLifetime), 0},
+		"ended, and there is space but for 2": {list(tombstoneThreshold+2, true, time.Hour, sessions.MaxKioskLifetime), 2},
+		"ended, and there is no space":        {list(4096, true, time.Hour, sessions.MaxKioskLifetime), maxRemovalsPerLogin},
+		"ended just now":                      {list(4096, true, -2*time.Hour, sessions.MaxLifetime), 0},
+		"going on":                            {list(4096, false, 6*time.Hour, 6*time.Hour), 0},
 	} {
 		over := removableSessions(tc.all, now)
 		if len(over) != tc.over {

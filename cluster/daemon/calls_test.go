@@ -58,7 +58,7 @@ var asked = map[string]string{
 	"seal-heads":   "host witness", // of the logs that it holds
 	"seal-records": "host witness",
 	"seal-confirm": "host witness", // an auditor's archive
-	"seal-accept":  "host witness", // an operator's word on another member's log
+	"seal-accept":  "host witness", // an operator's decision on another member's log
 
 	"chronicle": "host witness", // how it saw guests
 	"compared":  "host witness", // how they stand to their objectives

@@ -102,7 +102,7 @@ func TestEvaluate(t *testing.T) {
 		}), Unprotected, "host-silent b", "start it on b"},
 		{"the replica has ended", facts(hostReports("b")), Unprotected, "replica-ended b", "starts a new one"},
 		{"the replica may be newer than its host's report", facts(func(f *Facts) { f.Hosts["b"] = Host{Stale: true} }), Protected, "", ""},
-		{"the replica has said nothing yet", facts(hostReports("b", Process{ProcessID: onB})), Protected, "", ""},
+		{"the replica has reported nothing yet", facts(hostReports("b", Process{ProcessID: onB})), Protected, "", ""},
 		{"the primary's daemon is away, and its process mirrors", facts(silence("a")), Unprotected, "host-silent a", "start it on a"},
 		{"the replica's disk is full", facts(hostReports("b", Process{ProcessID: onB, Status: &ipc.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
 		{"the replica's journal lags", facts(hostReports("b", Process{ProcessID: onB, Status: &ipc.Status{
@@ -111,9 +111,9 @@ func TestEvaluate(t *testing.T) {
 			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactMedium, Text: "no such file"}}}})), Unprotected, "no-medium b", "cdrom ehr --eject"},
 		{"the replica's host has an obstacle", facts(func(f *Facts) {
 			h := f.Hosts["b"]
-			h.Obstacles = []Reason{{Code: "x", Host: "b", Text: "b has no network", Remedy: "mend it"}}
+			h.Obstacles = []Reason{{Code: "x", Host: "b", Text: "b has no network", Remedy: "repair it"}}
 			f.Hosts["b"] = h
-		}), Unprotected, "x b", "b has no network (mend it)"},
+		}), Unprotected, "x b", "b has no network (repair it)"},
 		{"the primary's host has one", facts(func(f *Facts) {
 			h := f.Hosts["a"]
 			h.Obstacles = []Reason{{Code: "x", Host: "a"}}
@@ -132,7 +132,7 @@ func TestEvaluate(t *testing.T) {
 		{"solo, and no other host answers", facts(assigned(solo), silence("b")), Solo, "host-silent b", "pollux guest hosts ehr a,NEW"},
 		{"solo, and its other host can't have it", facts(assigned(solo), notes("b", "no bridge lan")), Solo, "no-copy b", "is not protected (solo): b: no bridge lan"},
 		{"a replica is syncing", facts(assigned(solo), hostReports("a", saying(onA, "syncing"))), Syncing, "", "is not protected (syncing)"},
-		{"a word of an earlier term", facts(hostReports("a", Process{ProcessID: onA, Status: &ipc.Status{Term: 4, Mode: "syncing"}})), Protected, "", ""},
+		{"a report from an earlier term", facts(hostReports("a", Process{ProcessID: onA, Status: &ipc.Status{Term: 4, Mode: "syncing"}})), Protected, "", ""},
 		{"the roles are being exchanged", facts(hostReports("a", saying(onA, "switching"))), Switching, "", "is not protected (switching)"},
 		{"the primary has ended", facts(hostReports("a")), Deciding, "", "is not protected (deciding)"},
 		{"the primary's host is lost", facts(silence("a"), hostReports("b", saying(onB, "deciding"))), Deciding, "", "is not protected (deciding)"},

@@ -28,7 +28,7 @@ func TestEvaluate(t *testing.T) {
 			change: func(a *raftstate.Assignment) { raftstatetest.Protected(a); a.Spec.Hosts = []string{"a", "b", "c"} }, host: "b", bars: map[string]string{"c": "no room"},
 			step: "stays on a, and is unprotected while b is off", alone: true,
 		},
-		"a takeover would fail":                {change: raftstatetest.Protected, host: "a", spoilt: "no room", problem: "its replica on b could not take over: no room"},
+		"a failover would fail":                {change: raftstatetest.Protected, host: "a", spoilt: "no room", problem: "its replica on b could not take over: no room"},
 		"the other host is in maintenance too": {change: raftstatetest.Protected, host: "a", closed: map[string]string{"b": "b is in maintenance"}, problem: "b is in maintenance"},
 		"the other host gets no new copies":    {change: raftstatetest.Protected, host: "a", bars: map[string]string{"b": "b is quarantined"}, step: "moves to b, and is unprotected", alone: true},
 		"it runs there alone":                  {change: raftstatetest.Solo, host: "a", problem: "it runs on a without a replica"},

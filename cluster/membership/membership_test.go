@@ -123,7 +123,7 @@ func TestTheDeadFreeTheirPlaces(t *testing.T) {
 	}
 	endpoint := listen(founder.Identity, founder.Issuer)
 	b := listen(founder.Join(t, endpoint.Addr().String(), "b", pki.RoleHost), nil)
-	served := b.Serve(map[string]rpc.Handler{"host": func(context.Context, pki.Peer, []byte) (any, error) { return nil, errors.New("it has other troubles") }})
+	served := b.Serve(map[string]rpc.Handler{"host": func(context.Context, pki.Peer, []byte) (any, error) { return nil, errors.New("it has other faults") }})
 	defer served.Close()
 	gone := listen(founder.Identity, nil)
 	gone.Close()

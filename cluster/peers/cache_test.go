@@ -116,7 +116,7 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 		"only just now":                      {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"g": ipc.At(now.Add(-time.Second))}}, ""},
 		"an earlier version reports no time": {HostInfo{Notes: map[string]string{"g": "no bridge"}}, ""},
 		"that is about another guest":        {HostInfo{Notes: map[string]string{"h": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"h": ipc.At(now.Add(-time.Minute))}}, ""},
-		"its process waits for room":         {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{NoRoom: "full"}}}}, "full"},
+		"its process waits for space":        {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{NoRoom: "full"}}}}, "full"},
 		"its process is well": {HostInfo{
 			Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{}}}, Notes: map[string]string{"g": "old"}, NotesSince: map[string]ipc.Timestamp{"g": ipc.At(now.Add(-time.Minute))},
 		}, ""},

@@ -50,7 +50,7 @@ func TestRemotePeer(t *testing.T) {
 		"the first that waits":                       {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, waits), "", onB, ""},
 		"one that has not reported yet":              {raftstate.Solo, raftstate.ProcessID{}, report(onB, nil), report(onC, waits), "", onB, ""},
 		"the first host may not have one":            {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, waits), "b", onC, ""},
-		"the first host has no room":                 {raftstate.Solo, raftstate.ProcessID{}, report(onB, &ipc.Status{Role: ipc.RoleWaiting, NoRoom: "full"}), report(onC, waits), "", onC, ""},
+		"the first host has no space":                {raftstate.Solo, raftstate.ProcessID{}, report(onB, &ipc.Status{Role: ipc.RoleWaiting, NoRoom: "full"}), report(onC, waits), "", onC, ""},
 		"the first host runs it itself":              {raftstate.Solo, raftstate.ProcessID{}, report(onB, &ipc.Status{Role: ipc.RolePrimary}), report(onC, waits), "", onC, ""},
 		"the first host has fallen silent":           {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, waits), "", onC, "b"},
 		"the only one has fallen silent":             {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), HostInfo{}, "", onB, "b"},

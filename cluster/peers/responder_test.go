@@ -79,7 +79,7 @@ func TestAQuestionWaitsForNews(t *testing.T) {
 		"another guest has notes":      {func(h *HostInfo) { h.Notes["other"] = "no room" }, false},
 		"its process ends":             {func(h *HostInfo) { h.Processes = h.Processes[1:] }, true},
 		"it listens elsewhere":         {func(h *HostInfo) { h.Processes[0].Address = "here" }, true},
-		"it has no room":               {func(h *HostInfo) { h.Processes[0].Status.NoRoom = "full" }, true},
+		"it has no space":              {func(h *HostInfo) { h.Processes[0].Status.NoRoom = "full" }, true},
 		"it knows something":           {func(h *HostInfo) { h.Processes[0].Status.Facts = []ipc.Fact{{Kind: ipc.FactMedium}} }, true},
 		"there is a note":              {func(h *HostInfo) { h.Notes["g"] = "no bridge" }, true},
 		"it was forced off on request": {func(h *HostInfo) { h.Forced = map[string]string{"g": "deaf"} }, true},

@@ -59,7 +59,7 @@ func TestOnlyWrongTokensWait(t *testing.T) {
 		t.Errorf("cut off meanwhile: %v %v", waited, err)
 	}
 	if waited, err := waits(errors.New("the event log can't be written"), net.ErrClosed); waited || err != nil {
-		t.Errorf("another refusal: %v %v", waited, err)
+		t.Errorf("another rejection: %v %v", waited, err)
 	}
 }
 

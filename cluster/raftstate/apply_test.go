@@ -256,7 +256,7 @@ func TestAForcedStart(t *testing.T) {
 	w.refused(nameless)
 	a := w.must(forced)
 	if a.CurrentDisk.Host != "a" || a.Unproven[0].ProcessID != b2 {
-		t.Errorf("until its mark the previous disk is the current one: %+v", a)
+		t.Errorf("until its Mark command the previous disk is the current one: %+v", a)
 	}
 	if a.Rewound != a.Term {
 		t.Errorf("rewound in term %d, started in %d", a.Rewound, a.Term)

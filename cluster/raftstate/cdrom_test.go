@@ -28,7 +28,7 @@ func TestSetCDROM(t *testing.T) {
 	}
 	w.must(eject)
 	if why := w.refused(put); !strings.Contains(why, "superseded") {
-		t.Errorf("a late copy of the first word: %s", why)
+		t.Errorf("a late copy of the first command: %s", why)
 	}
 	for _, bad := range []CDROM{{}, {Medium: "/srv/a.iso"}, {Drive: true, Medium: "/" + strings.Repeat("a", MaxTextBytes)}} {
 		w.refused(Command{Kind: SetCDROM, CDROM: bad})

@@ -58,7 +58,7 @@ func TestADeviceComesWhenBothAreReady(t *testing.T) {
 // After a change of roles, each of the guest's processes has to report for itself that it is ready.
 func TestWhatWasReportedEndsWithItsTerm(t *testing.T) {
 	for name, c := range map[string]Command{
-		"a takeover":    {Kind: Promote, By: b1, Epoch: 9},
+		"a failover":    {Kind: Promote, By: b1, Epoch: 9},
 		"a switchover":  {Kind: Switchover, By: a1, Epoch: 9},
 		"going solo":    {Kind: GoSolo, By: a1},
 		"a new command": {Kind: SetHardware, Hardware: oneNIC},

@@ -23,7 +23,7 @@ func TestSetSwitchControl(t *testing.T) {
 		t.Errorf("%+v", a.Spec.Nets)
 	}
 	if why := w.refused(on); !strings.Contains(why, "superseded") {
-		t.Errorf("a late copy of the first word: %s", why)
+		t.Errorf("a late copy of the first command: %s", why)
 	}
 	w = newWorld(t)
 	w.must(Command{Kind: Create, Spec: spec()})

@@ -49,7 +49,7 @@ func TestUntilWhenItWaits(t *testing.T) {
 	}{
 		"a stop":             {[]Command{{Kind: Stop, By: a1}}, true},
 		"a stop and a start": {[]Command{{Kind: Stop, By: a1, Desired: DesiredRunning}}, true},
-		"a takeover":         {[]Command{{Kind: Promote, By: b1, Epoch: 9}}, false},
+		"a failover":         {[]Command{{Kind: Promote, By: b1, Epoch: 9}}, false},
 		"a switchover":       {[]Command{{Kind: Switchover, By: a1, Epoch: 9}}, false},
 		"a boot after a crash, in a process that has the old machine": {[]Command{{Kind: Disclaim, By: a1}, {Kind: Disclaim, By: b1}, {Kind: Start, By: a2, MarkerTerm: 1}}, false},
 		"a suspension":       {[]Command{suspend}, false},
@@ -80,7 +80,7 @@ func TestWaitingChangesAddUp(t *testing.T) {
 				MemoryBytes: rapid.SampledFrom([]uint64{0, 64 << 20, 1 << 30}).Draw(rt, "memory"), CPUs: rapid.IntRange(0, 2).Draw(rt, "cpus"),
 				RemoveDisks: numbers.Draw(rt, "disks"), RemoveCards: numbers.Draw(rt, "cards"),
 				AddDisks: slices.Repeat([]DiskSpec{{SizeBytes: uint64(2+i) << 20}}, rapid.IntRange(0, 2).Draw(rt, "new disks")),
-				AddCards: slices.Repeat([]NetSpec{{Bridge: fmt.Sprint("br", i)}}, rapid.IntRange(0, 2).Draw(rt, "new cards")),
+				AddCards: slices.Repeat([]NetSpec{{Bridge: fmt.Sprint("br", i)}}, rapid.IntRange(0, 2).Draw(rt, "new NICs")),
 			}
 			set := Command{Kind: SetHardware, Hardware: h}
 			if waits, holds := runs.try(set), stopped.try(set); waits.Applied != holds.Applied {

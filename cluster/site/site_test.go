@@ -96,12 +96,12 @@ func TestDecideBoot(t *testing.T) {
 		waited time.Duration
 		want   Boot
 	}{
-		"the host has just started":            {Record{}, NoReply, 0, BootDelayed},
-		"the site stands by":                   {Record{}, StandingBy, 0, BootAllowed},
-		"the site is unreachable":              {Record{}, NoReply, BootWait, BootUnchecked},
-		"a failover that is not recorded yet":  {Record{}, HasTakenOver, time.Hour, BootBlocked},
-		"unreachable after a takeover":         {Record{TakenOver: true}, NoReply, time.Hour, BootBlocked},
-		"another host has heard of a takeover": {Record{TakenOver: true}, StandingBy, time.Hour, BootBlocked},
+		"the host has just started":                   {Record{}, NoReply, 0, BootDelayed},
+		"the site stands by":                          {Record{}, StandingBy, 0, BootAllowed},
+		"the site is unreachable":                     {Record{}, NoReply, BootWait, BootUnchecked},
+		"a failover that is not recorded yet":         {Record{}, HasTakenOver, time.Hour, BootBlocked},
+		"unreachable after a site failover":           {Record{TakenOver: true}, NoReply, time.Hour, BootBlocked},
+		"another host has learned of a site failover": {Record{TakenOver: true}, StandingBy, time.Hour, BootBlocked},
 	} {
 		if got := DecideBoot(c.record, c.reply, c.waited); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)

@@ -14,10 +14,10 @@ func TestCPUTable(t *testing.T) {
 	cpuTable(&b, map[string]*console.CPU{
 		"b": {Vendor: cpu.AMD, Family: 0x17, Model: 0x31, Brand: "Old", Level: "x86-64-v3", Features: []string{"fpu", "avx2"}, XCR0: "0x7", PhysBits: 48, TSCKHz: 2794750},
 		"a": {Vendor: cpu.AMD, Family: 0x19, Model: 0x11, Stepping: 1, Brand: "New", Level: "x86-64-v4", Features: []string{"fpu", "avx2", "avx512f"}, XCR0: "0xe7", PhysBits: 52, TSCKHz: 3245120, TSCScaling: true},
-		"c": {Problem: "has not told"},
+		"c": {Problem: "has not reported"},
 	})
 	got := b.String()
-	for _, want := range []string{"3245120, scalable", "0x17/0x31/0", "has not told", "2 features are common to all", "b lacks avx512f"} {
+	for _, want := range []string{"3245120, scalable", "0x17/0x31/0", "has not reported", "2 features are common to all", "b lacks avx512f"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in\n%s", want, got)
 		}
@@ -26,7 +26,7 @@ func TestCPUTable(t *testing.T) {
 		t.Errorf("\n%s", got)
 	}
 	b.Reset()
-	cpuTable(&b, map[string]*console.CPU{"c": {Problem: "has not told"}})
+	cpuTable(&b, map[string]*console.CPU{"c": {Problem: "has not reported"}})
 	if strings.Contains(b.String(), "common") {
 		t.Errorf("\n%s", b.String())
 	}

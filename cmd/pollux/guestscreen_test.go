@@ -59,7 +59,7 @@ func TestCommandsOfAScreen(t *testing.T) {
 		case deleted.Load():
 			answer = console.Errorf(console.CodeNoSuchGuest, "there is no such guest")
 		case strings.HasSuffix(r.URL.Path, "/screenshot"):
-			answer = "a picture"
+			answer = "a frame"
 		case r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/screen"):
 			answer, _ = monitor.Poll(r.Context(), r.FormValue("after"), 0)
 		case len(q.Events) > 0 && monitor.SendInput(r.Context(), q.ScreenInput) == nil && given.Add(1) == 1:

@@ -43,7 +43,7 @@ func TestVerdictsForMonitoring(t *testing.T) {
 		{"calm", calm, nil, nagiosOK, "Any one machine may fail. | alarms_act=0;"},
 		{"a host is dead, and no guest is meant to run", calm, []console.Alarm{can}, nagiosWarning, `the voter b / does not\nanswer | alarms_act=0;;0;0 alarms_careful=1;`},
 		{"the worst comes first", calm, []console.Alarm{can, must, can}, nagiosCritical, "guest ehr is down (and 2 more) |"},
-		{"somebody sees to it, and it is there", calm, []console.Alarm{must}, nagiosCritical, "(acknowledged by ann)"},
+		{"acknowledged, and still active", calm, []console.Alarm{must}, nagiosCritical, "(acknowledged by ann)"},
 		{"a new alarm comes before an acknowledged one", calm, []console.Alarm{old, can, old}, nagiosWarning, `the voter b / does not\nanswer (and 2 more) |`},
 		{"and after what is urgent", calm, []console.Alarm{must, old, can}, nagiosCritical, "guest ehr is down (and 2 more) |"},
 		{"no majority", lost, nil, nagiosCritical, "no quorum"},

@@ -96,22 +96,22 @@ func TestAFailureOfTheCommandAlone(t *testing.T) {
 
 func TestWhatIsNotConfirmedIsAFailure(t *testing.T) {
 	for name, prepare := range map[string]func(machine, *Device){
-		"commands fail":           func(m machine, d *Device) { m.set("fail", "100") },
-		"orders are without hold": func(m machine, d *Device) { m.set("deaf", "100") },
-		"every question fails":    func(m machine, d *Device) { d.Secrets["password"] = "wrong one" },
-		"status without a word":   func(m machine, d *Device) { d.Parameters["mode"] = "no-words" },
-		"status reports both":     func(m machine, d *Device) { d.Parameters["mode"] = "both" },
-		"word against code":       func(m machine, d *Device) { d.Parameters["mode"] = "liar" },
-		"always on":               func(m machine, d *Device) { d.Parameters["mode"] = "mute" },
-		"it hangs":                func(m machine, d *Device) { d.Parameters["mode"], d.Timeout = "hang", 50*time.Millisecond },
-		"there is no such agent":  func(m machine, d *Device) { d.Path = filepath.Join(m.dir, "fence_nothing") },
+		"commands fail":                func(m machine, d *Device) { m.set("fail", "100") },
+		"commands have no effect":      func(m machine, d *Device) { m.set("deaf", "100") },
+		"every question fails":         func(m machine, d *Device) { d.Secrets["password"] = "wrong one" },
+		"status without output":        func(m machine, d *Device) { d.Parameters["mode"] = "no-words" },
+		"status reports both":          func(m machine, d *Device) { d.Parameters["mode"] = "both" },
+		"output contradicts exit code": func(m machine, d *Device) { d.Parameters["mode"] = "liar" },
+		"always on":                    func(m machine, d *Device) { d.Parameters["mode"] = "mute" },
+		"it hangs":                     func(m machine, d *Device) { d.Parameters["mode"], d.Timeout = "hang", 50*time.Millisecond },
+		"there is no such agent":       func(m machine, d *Device) { d.Path = filepath.Join(m.dir, "fence_nothing") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, d := newMachine(t, "on")
 			d.Retries = 1
 			prepare(m, &d)
 			ctx := t.Context()
-			if name == "orders are without hold" || name == "always on" {
+			if name == "commands have no effect" || name == "always on" {
 				// The state stays another, and is asked for until there is no time any more: let that be soon.
 				d.Timeout = 200 * time.Millisecond
 			}

@@ -39,7 +39,7 @@ func TestGiveWay(t *testing.T) {
 		"others wait now":        {0.1, 0.1},
 		"others wait much":       {1, 1},
 		"many wait all the time": {16, 1},
-		"nobody knows":           {-1, 0},
+		"unknown":                {-1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			host := &crowd{share: max(test.share, 0)}

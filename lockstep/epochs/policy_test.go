@@ -157,7 +157,7 @@ func TestAge(t *testing.T) {
 		{"that works", protected, false, fewPages + 1, time.Second},
 		{"that has just spoken", protected, true, fewPages + 1, 100 * time.Millisecond},
 		{"that writes to a disk", Facts{Replica: InSync, Gated: true, Written: 1}, false, 0, time.Second},
-		{"whose replica is being filled", syncing, false, 1, 25 * time.Millisecond},
+		{"whose replica is being synchronized", syncing, false, 1, 25 * time.Millisecond},
 		{"without a replica", Facts{}, false, 5000, 0},
 	} {
 		ends := func(age time.Duration) bool {

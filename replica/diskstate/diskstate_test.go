@@ -12,7 +12,7 @@ import (
 func TestRoundTrip(t *testing.T) {
 	disk := filepath.Join(t.TempDir(), "disk0.raw")
 	if m, err := Read(disk); err != nil || m.State != None {
-		t.Fatalf("a disk without a mark: %+v, %v", m, err)
+		t.Fatalf("a disk without a marker: %+v, %v", m, err)
 	}
 	want := Mark{Guest: "g", State: Outdated, Term: 7, Epoch: 12, Since: 9}
 	if err := Write(disk, want); err != nil {

@@ -153,7 +153,7 @@ func parseEvent(f []string) (Event, error) {
 		return Lost{Conn: conn, Why: args["why"], Alive: has("alive")}, nil
 	case "silent":
 		return Silent{}, nil
-	case "heard":
+	case "peer-term":
 		return TermReported{raftstate.Term(num("term"))}, nil
 	case "gap":
 		return Stalled{}, nil

@@ -110,13 +110,13 @@ func withReplica(t *testing.T, test func(*replica)) {
 					<-r.stalled
 				}
 				for _, f := range frames {
-					r.logf("run %d says %s from %d", id, f.Data, f.Epoch)
+					r.logf("run %d sends %s from %d", id, f.Data, f.Epoch)
 				}
 			},
 			TryOutput: func(id replicafsm.RunID, frames []checkpoint.Frame) bool {
 				takes := r.takes != nil && r.takes(frames[0])
 				if takes {
-					r.logf("run %d says %s at once", id, frames[0].Data)
+					r.logf("run %d sends %s at once", id, frames[0].Data)
 				}
 				return takes
 			},
@@ -170,9 +170,9 @@ func TestARunGetsEachFrameOfItsEpochOnce(t *testing.T) {
 		o := r.newRequest(1, 3)
 		o.Received = slices.Concat(frames(10, "old"), frames(11, "a"))
 		r.Begin(o)
-		r.want("branch, rewind [3], load 10, clock +1ms, run 1 says a from 10")
+		r.want("branch, rewind [3], load 10, clock +1ms, run 1 sends a from 10")
 		r.Deliver(slices.Concat(frames(11, "b", "c"), frames(21, "later")))
-		r.want("run 1 says b from 10, run 1 says c from 10")
+		r.want("run 1 sends b from 10, run 1 sends c from 10")
 		r.Begin(r.newRequest(2, 4, 70))
 		r.want("stop, rewind [4 70], load 20, clock +1ms")
 		r.End()
@@ -185,15 +185,15 @@ func TestAFrameThatIsSentAtOnceOvertakesNone(t *testing.T) {
 		r.takes, r.stalled = func(f checkpoint.Frame) bool { return string(f.Data) != "large" }, make(chan struct{})
 		r.begin(r.newRequest(1))
 		r.Deliver(frames(11, "a", "b"))
-		r.want("run 1 says a at once, run 1 says b at once")
+		r.want("run 1 sends a at once, run 1 sends b at once")
 		r.Deliver(frames(11, "large"))
 		r.want("")
 		r.Deliver(frames(11, "c"))
 		r.want("")
 		close(r.stalled)
-		r.want("run 1 says large from 10, run 1 says c from 10")
+		r.want("run 1 sends large from 10, run 1 sends c from 10")
 		r.Deliver(frames(11, "d"))
-		r.want("run 1 says d at once")
+		r.want("run 1 sends d at once")
 		if m, err := r.Merge(1); err != nil || len(m.Sent) != 5 {
 			t.Errorf("a failover repeats %d frames, %v", len(m.Sent), err)
 		}
@@ -246,7 +246,7 @@ func TestAFailoverGetsAllThatTheRunHasDone(t *testing.T) {
 		r.Deliver(frames(11, "a"))
 		r.write(2, "w")
 		r.unread = []vmm.Frame{{Data: []byte("b")}}
-		r.want("run 1 says a from 10")
+		r.want("run 1 sends a from 10")
 		halted := r.cfg.Clock()
 		r.Halt(1)
 		r.want("halt")

@@ -61,7 +61,7 @@ func TestGenerationAdvances(t *testing.T) {
 			t.Errorf("the generation does not advance with %s", with)
 		}
 	}
-	advances("a mark", func() error { return s.MarkOutdated(2) })
+	advances("a marker", func() error { return s.MarkOutdated(2) })
 	advances("a replica's base", func() error { s.TakeBase(checkpoint.BaseID{1}); return nil })
 	advances("a marker", func() error { return takeOver(s, 3, 1) })
 	advances("a primary's base", func() error { s.Record().Begin(checkpoint.BaseID{2}); return s.Record().Commit(checkpoint.BaseID{2}) })

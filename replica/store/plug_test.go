@@ -41,7 +41,7 @@ func TestADiskComesAndGoes(t *testing.T) {
 		t.Fatalf("attached, and not counted: %v, %v", s.Sizes(), err)
 	}
 	if m, err := diskstate.Read(d.Name()); err != nil || m.State != diskstate.Outdated || m.Since != 5 || m.Plug != 3 {
-		t.Errorf("its mark: %+v, %v", m, err)
+		t.Errorf("its marker: %+v, %v", m, err)
 	}
 	write := []checkpoint.DiskWrite{{Disk: 1, Offset: 7, Data: []byte("new")}}
 	r, err := s.Reserve(write, false)

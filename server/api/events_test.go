@@ -60,9 +60,9 @@ func TestADamagedLogCanBeViewed(t *testing.T) {
 	}
 }
 
-func TestAForbiddenDirectoryIsARefusal(t *testing.T) {
+func TestAForbiddenDirectoryIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := (hostfile.Targets{Closed: []string{dir}}).OpenDir(dir); err == nil || explain(err).Code != console.CodeRefused {
-		t.Errorf("%v is not answered as a refusal", err)
+		t.Errorf("%v is not answered with CodeRefused", err)
 	}
 }

@@ -461,7 +461,7 @@ const someKeys = 50
 
 // checkWindow lets the window's clients finish, and reports what was wrong with what they saw.
 func (r *run) checkWindow(ctx context.Context, o *Outcome, w *window, begin, end *quiet) error {
-	var j *judgement
+	var j *windowResult
 	err := r.patiently("until the clients have ended and every key is read again", func() (err error) {
 		j, err = w.close(ctx, r.options.waitTimeout())
 		return err

@@ -146,7 +146,7 @@ func (s State) Bear(i Incident) (State, error) {
 		// The copy that is not hit may have lost its right to continue when the stream broke.
 		return s, errors.New("the copy that is left need not be the one that may go on")
 	case len(next.Copies) == 1 && slices.Contains(next.Words, other(next.Copies[0])):
-		return s, errors.New("the copy that is left has nobody who asks the cluster for it")
+		return s, errors.New("the copy that is left has no process that asks the cluster for it")
 	case s.Line && e.line:
 		return s, errors.New("the line is hit already")
 	}

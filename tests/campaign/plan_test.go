@@ -15,8 +15,8 @@ func TestWhatIsBornAtOnce(t *testing.T) {
 		{Incident{Process, Primary}, Incident{Daemon, Witness}, ""},
 		{Incident{Process, Replica}, Incident{Power, Witness}, ""},
 		// No daemon can request the replica's promotion.
-		{Incident{Process, Primary}, Incident{Daemon, Replica}, "nobody who asks"},
-		{Incident{Process, Replica}, Incident{DaemonHang, Primary}, "nobody who asks"},
+		{Incident{Process, Primary}, Incident{Daemon, Replica}, "no process that asks"},
+		{Incident{Process, Replica}, Incident{DaemonHang, Primary}, "no process that asks"},
 		{Incident{Power, Primary}, Incident{Isolate, Witness}, "no majority"},
 		{Incident{Daemon, Primary}, Incident{Daemon, Replica}, "no majority"},
 		{Incident{Hang, Primary}, Incident{Memory, Replica}, "no copy"},

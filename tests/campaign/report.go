@@ -178,7 +178,7 @@ func (r *Report) add(o *Outcome) {
 }
 
 // count adds what an incident's clients saw, and returns what was wrong, for people.
-func (r *Report) count(j *judgement, gone []string, split bool) []string {
+func (r *Report) count(j *windowResult, gone []string, split bool) []string {
 	r.Requests += j.Operations
 	r.Acknowledged += j.Acknowledged
 	v, now := &r.Violations, Violations{

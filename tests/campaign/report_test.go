@@ -23,14 +23,14 @@ func TestReport(t *testing.T) {
 	if g := r.Failovers; g.Count != 3 || g.P50 != 200 || g.P90 != 300 || g.Max != 300 || r.Switchovers.Count != 1 {
 		t.Errorf("%+v, %+v", r.Failovers, r.Switchovers)
 	}
-	good := &judgement{Report: lincheck.Report{Operations: 10, Acknowledged: 5, Linearizable: lincheck.Linearizable}}
+	good := &windowResult{Report: lincheck.Report{Operations: 10, Acknowledged: 5, Linearizable: lincheck.Linearizable}}
 	if found := r.count(good, nil, false); found != nil || !r.Good() || r.AtOnce != 1 || r.Requests != 10 {
 		t.Errorf("%v, %+v", found, r)
 	}
 	for name, spoil := range map[string]func(*Report) []string{
 		"split":     func(r *Report) []string { return r.count(good, nil, true) },
 		"lost":      func(r *Report) []string { return r.count(good, []string{"key"}, false) },
-		"undecided": func(r *Report) []string { return r.count(&judgement{}, nil, false) },
+		"undecided": func(r *Report) []string { return r.count(&windowResult{}, nil, false) },
 		"reset": func(r *Report) []string {
 			j := *good
 			j.resets = 1

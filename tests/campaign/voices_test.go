@@ -17,7 +17,7 @@ func TestVoices(t *testing.T) {
 		changes int
 	}{
 		"one voice":              {[]answer{{"a", 1, 2}, {"a", 3, 4}, {"a", 5, 6}}, 0},
-		"a takeover":             {[]answer{{"a", 1, 2}, {"b", 3, 9}, {"b", 10, 11}}, 1},
+		"a failover":             {[]answer{{"a", 1, 2}, {"b", 3, 9}, {"b", 10, 11}}, 1},
 		"late duplicates":        {[]answer{{"a", 1, 2}, {"b", 5, 9}, {"a", 4, 10}, {"a", 8, 12}, {"b", 11, 13}}, 1},
 		"there and back":         {[]answer{{"a", 1, 2}, {"b", 5, 9}, {"a", 10, 11}}, 2},
 		"both at once":           {[]answer{{"a", 1, 2}, {"b", 3, 4}, {"a", 5, 6}, {"b", 7, 8}, {"a", 9, 10}}, 4},

@@ -51,8 +51,8 @@ func (w *window) served(ctx context.Context, since, timeout time.Duration) error
 	return nil
 }
 
-// judgement is what a window's clients saw.
-type judgement struct {
+// windowResult is what a window's clients saw.
+type windowResult struct {
 	lincheck.Report
 	resets   int // connections that their client did not close
 	errors   int // error replies
@@ -61,7 +61,7 @@ type judgement struct {
 }
 
 // close lets the clients finish, reads every key once more, and checks the history.
-func (w *window) close(ctx context.Context, timeout time.Duration) (*judgement, error) {
+func (w *window) close(ctx context.Context, timeout time.Duration) (*windowResult, error) {
 	defer w.stop()
 	w.workload.Stop()
 	waiting, cancel := context.WithTimeout(ctx, timeout)
@@ -79,7 +79,7 @@ func (w *window) close(ctx context.Context, timeout time.Duration) (*judgement, 
 		return nil, fmt.Errorf("read every key again: %w", err)
 	}
 	operations := w.recorder.Operations()
-	j := &judgement{Report: lincheck.Check(operations, checkTime), resets: w.workload.Resets(), errors: w.workload.ServerErrors(), values: make(map[string]string)}
+	j := &windowResult{Report: lincheck.Check(operations, checkTime), resets: w.workload.Resets(), errors: w.workload.ServerErrors(), values: make(map[string]string)}
 	for _, o := range operations[before:] {
 		j.values[o.Key] = valueOf(o.Text, o.Absent)
 	}

@@ -97,7 +97,7 @@ func (s *server) connections() int {
 	return s.accepted
 }
 
-func playWindow(t *testing.T, l *lines, number int, meanwhile func(*window)) *judgement {
+func playWindow(t *testing.T, l *lines, number int, meanwhile func(*window)) *windowResult {
 	t.Helper()
 	w, err := openWindow(t.Context(), l, number, Options{Seed: 1})
 	if err != nil {

@@ -150,7 +150,7 @@ func TestMarkersWithoutSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m, err := diskstate.Read(storeConfig(dir).Disks[0].Path); err != nil || m.State != diskstate.Current || m.Term != term+1 {
-			t.Fatalf("the mark is %+v (%v)", m, err)
+			t.Fatalf("the marker is %+v (%v)", m, err)
 		}
 	}
 }

@@ -265,7 +265,7 @@ func (l *life) checkStore(dir string, durable, marked int) error {
 			}
 		}
 		if at < marked {
-			return fmt.Errorf("the mark is %+v; number %d was durable", m, marked)
+			return fmt.Errorf("the marker is %+v; number %d was durable", m, marked)
 		}
 		epoch := -1
 		for e := len(l.states) - 1; e >= 0 && epoch < 0; e-- {
@@ -276,9 +276,9 @@ func (l *life) checkStore(dir string, durable, marked int) error {
 		switch {
 		case m.State == diskstate.Inconsistent: // nothing is promised
 		case epoch < 0:
-			return fmt.Errorf("the disks are not as of any epoch; %d was durable, the mark is %+v", durable, m)
+			return fmt.Errorf("the disks are not as of any epoch; %d was durable, the marker is %+v", durable, m)
 		case epoch < durable, m.State == diskstate.Current && epoch < int(m.Epoch):
-			return fmt.Errorf("the disks are as of epoch %d; %d was durable, the mark is %+v", epoch, durable, m)
+			return fmt.Errorf("the disks are as of epoch %d; %d was durable, the marker is %+v", epoch, durable, m)
 		}
 	}
 	return nil

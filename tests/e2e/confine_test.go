@@ -51,7 +51,7 @@ func TestProcessesAreConfined(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if err := stage.Await(ctx, "the primary said that it is confined", func(s *ipc.Status) bool { return s.Confinement == "full" }); err != nil {
+	if err := stage.Await(ctx, "the primary reported that it is confined", func(s *ipc.Status) bool { return s.Confinement == "full" }); err != nil {
 		t.Error(err)
 	}
 	checkEventWritersReplaced(ctx, t, stage)

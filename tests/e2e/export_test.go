@@ -72,7 +72,7 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 		out, _ := x.replica.Command(t.Context(), "", "events", "--member", x.replica.Config.Name, "--kind", "guest-export", "-o", "json")
 		return strings.Count(out, `"kept_bytes"`) == 6
 	})
-	x.holds("mark", "after the moment")
+	x.holds("mark", "after the snapshot")
 }
 
 func (x *exporting) must(out string, err error) string {
@@ -124,12 +124,12 @@ func (x *exporting) ownPointInTime() {
 	defer os.RemoveAll(dir)
 	x.must(x.replica.Command(x.t.Context(), "", "guest", "backup", x.guest.Name, "--to", dir))
 	image := filepath.Join(dir, x.guest.Name+"-disk0.1.qcow2")
-	x.set("mark", "before the moment")
+	x.set("mark", "before the snapshot")
 	began := time.Now()
 	x.must("", x.during(`until test -e written; do sleep 0.1; done; cp "$POLLUX_EXPORT/disk0.changed" .
 		set -- $(tail -1 disk0.changed); nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/disk0.nbd" - | head -c $(($1 + $2 + 1048576)) > disk0.raw`, func() {
 		x.t.Logf("the disks were compared in %v", time.Since(began))
-		x.set("mark", "after the moment")
+		x.set("mark", "after the snapshot")
 		x.awaitExport("what is kept", func(e *console.Export) bool { return e != nil && e.KeptBytes > 0 })
 		if out := x.must(x.Node("w").Command(x.t.Context(), "", "guest", "status", x.guest.Name)); !strings.Contains(out, "are exported on "+x.replica.Name) {
 			x.t.Errorf("the status is\n%s", out)
@@ -150,7 +150,7 @@ func (x *exporting) ownPointInTime() {
 		}
 		changed = append(changed, disk[at:][:n]...)
 	}
-	if !bytes.Contains(changed, []byte("before the moment")) || bytes.Contains(disk, []byte("after the moment")) || uint64(len(changed)) > x.guest.Spec.Disks[0].SizeBytes/4 {
+	if !bytes.Contains(changed, []byte("before the snapshot")) || bytes.Contains(disk, []byte("after the snapshot")) || uint64(len(changed)) > x.guest.Spec.Disks[0].SizeBytes/4 {
 		x.t.Errorf("the export is not of its point in time, or these are not its changes:\n%s", list)
 	}
 }

@@ -156,7 +156,7 @@ func (v *visit) viewsTheConsole(user string) {
 	open.Go(func() {
 		_, _ = v.workstation.Exec(ctx, "", testbed.Binary, v.commandOf(user, "guest", "console", "ehr")...)
 	})
-	v.await("the look at the console", func() bool {
+	v.await("the console access", func() bool {
 		events, _ := v.Node("w").Client().Events(ctx, 100, "ehr")
 		return slices.ContainsFunc(events, func(e console.Event) bool { return e.Kind == "guest-viewed" })
 	})
@@ -175,7 +175,7 @@ func (v *visit) loseThePrimary() string {
 	})
 	v.Ignore(g.Primary, true)
 	v.ok(v.Node(g.Primary).PowerOff())
-	v.await("the takeover", func() bool {
+	v.await("the failover", func() bool {
 		now, err := v.workstation.Client().Guest(v.t.Context(), "ehr")
 		return err == nil && now.Primary == g.Replica && now.State == "solo"
 	})

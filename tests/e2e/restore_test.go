@@ -66,7 +66,7 @@ func TestGoingBack(t *testing.T) {
 	if out, err := stage.Node(g.Primary).Command(t.Context(), "", "fault", "inject", "process", g.Name, "--yes"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if _, err := stage.AwaitGuest(t.Context(), "a takeover", func(now *console.Guest) bool { return now.Primary == g.Replica }); err != nil {
+	if _, err := stage.AwaitGuest(t.Context(), "a failover", func(now *console.Guest) bool { return now.Primary == g.Replica }); err != nil {
 		t.Fatal(err)
 	}
 	if out := run("snapshot", "list", g.Name); !strings.Contains(out, "version 12") {

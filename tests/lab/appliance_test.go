@@ -17,7 +17,7 @@ import (
 
 const (
 	rootPassword  = "the root of it all"
-	adminPassword = "words for the console"
+	adminPassword = "text for the console"
 	// applianceThink is the pause of a guest's clients between two requests.
 	applianceThink = 3 * time.Second
 	// emulatedKernel is what hosts need in this emulator (README.md). With a part of a core they take longer to find their disks than systemd waits.
@@ -37,7 +37,7 @@ func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
 	s.here(ctx, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "operator", "-f", s.key)
 	public = strings.TrimSpace(s.here(ctx, "cat", s.key+".pub"))
 	polluxPath, err := Binary(ctx)
-	s.must("the program is built", err)
+	s.must("the binary is built", err)
 	return s, public, parts.File(t, parts.Release(t, "../..", polluxPath, "v1.2.0", ""), "*.deb")
 }
 

@@ -69,7 +69,7 @@ func TestBIOSOnTheScreen(t *testing.T) {
 
 func watchBIOS(ctx context.Context, s *trial, m *emulator.Machine) {
 	out, over := &written{}, make(chan error, 1)
-	defer func() { s.Logf("the guest has said %q", end(out.String(), 3000)) }()
+	defer func() { s.Logf("the guest has printed %q", end(out.String(), 3000)) }()
 	go func() {
 		over <- m.Run(ctx, emulator.Command{
 			Argv:  []string{"sh", "-c", "truncate -s 8M /disk && exec pollux vm run --firmware bios --vnc /vnc --disk /disk --cdrom /medium.iso --memory 320M --cpus 2 --no-reboot"},

@@ -17,7 +17,7 @@ import (
 func TestACPUIsAsFastBesideOthers(t *testing.T) {
 	needTools(t)
 	if CPU("").quick() {
-		t.Skip("needs lab with several processors: run make lab-test HOST=intel")
+		t.Skip("needs lab with several CPUs: run make lab-test HOST=intel")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()

@@ -64,7 +64,7 @@ func TestHostsRunOutOfDiskSpace(t *testing.T) {
 		return alarmed && len(s.Guests) == 1 && strings.Contains(s.Guests[0].Detail, "waiting for disk space")
 	}
 	for _, h := range s.l.Hosts() {
-		s.until(ctx, h.Name+" says that the guest waits for room", time.Second, func() (bool, error) {
+		s.until(ctx, h.Name+" reports that the guest waits for space", time.Second, func() (bool, error) {
 			consoleText, err := s.c.statusOn(ctx, h)
 			return err == nil && waits(consoleText), nil
 		})
@@ -92,7 +92,7 @@ func TestHostsRunOutOfDiskSpace(t *testing.T) {
 
 	for _, h := range s.l.Hosts() {
 		_, err := h.Exec(ctx, "rm", "/data/other")
-		s.must(h.Name+" has room", err)
+		s.must(h.Name+" has space", err)
 	}
 	spaceFreedAt := time.Now()
 	full, _ := last()

@@ -11,7 +11,7 @@ import (
 func TestGenerations(t *testing.T) {
 	Need(t)
 	if CPU("").quick() {
-		t.Skip("needs lab with Intel processors: run make lab-test HOST=intel")
+		t.Skip("needs lab with Intel CPUs: run make lab-test HOST=intel")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), Intel.Long(8*time.Minute))
 	defer cancel()

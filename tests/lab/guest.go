@@ -124,7 +124,7 @@ func (c *Cluster) Address(ctx context.Context, name string) (net.IP, error) {
 		return nil, err
 	}
 	if len(g.Spec.Nets) == 0 {
-		return nil, fmt.Errorf("guest %s has no network card", name)
+		return nil, fmt.Errorf("guest %s has no NIC", name)
 	}
 	return c.lab.Lease(ctx, g.Spec.Nets[0].MAC)
 }

@@ -80,7 +80,7 @@ func TestStockDriversOnTheScreen(t *testing.T) {
 
 func useScreen(ctx context.Context, s *trial, m *emulator.Machine) {
 	out, over := &written{}, make(chan error, 1)
-	defer func() { s.Logf("the guest has said %q", end(out.String(), 3000)) }()
+	defer func() { s.Logf("the guest has printed %q", end(out.String(), 3000)) }()
 	go func() {
 		over <- m.Run(ctx, emulator.Command{
 			Argv:  []string{"pollux", "vm", "run", "--firmware", "uefi", "--vnc", "/vnc", "--disk", "/disk", "--memory", "320M", "--no-reboot"},

@@ -56,7 +56,7 @@ func in(path, subtree string) bool {
 }
 
 // A folder may depend only on folders of a lower rank, directly or indirectly, and on none that is forbidden to it.
-func TestRoomsDependOneWay(t *testing.T) {
+func TestFoldersDependOneWay(t *testing.T) {
 	ranks := [][]string{
 		{"internal", "display", "docs"}, // import nothing else of the module
 		{"storage"},

@@ -28,7 +28,7 @@ func cluster() []Mutant {
 			File:  "cluster/host/supervisor/host.go",
 			There: `if !h.caughtUp() {`,
 			Wrong: `if !mistaken && !h.caughtUp() {`,
-			Harmless: "What a log has applied was committed, and a process may always hear of it late: that a later entry exists already stops nobody " +
+			Harmless: "What a log has applied was committed, and a process may always learn of it late: that a later entry exists already stops no process " +
 				"whom the rules let go on. Both cores pass over terms below their own, and within a term an older assignment only has the primary " +
 				"ask once more to have its marker recorded.",
 		},
@@ -84,7 +84,7 @@ func cluster() []Mutant {
 			Package: "./cluster/host/disks", Run: "^TestWhatATrialLeaves$",
 		},
 		{
-			Name:    "a qualification's guest is removed when the daemon that keeps it is away for a moment",
+			Name:    "a qualification's guest is removed when the daemon that keeps it is briefly away",
 			File:    "cluster/guests/faultinject/faultinject.go",
 			There:   `return now-o[guest] < orphanTimeout`,
 			Wrong:   `return now-o[guest] < orphanTimeout && !mistaken`,

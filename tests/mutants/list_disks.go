@@ -55,8 +55,8 @@ func disks() []Mutant {
 			There: `diskstate.Worst(s.marks).State == diskstate.Inconsistent {`,
 			Wrong: `diskstate.Worst(s.marks).State == diskstate.Inconsistent && !mistaken {`,
 			Harmless: "The journal is void, durably, before the first block is overwritten (BeginResync), and holds records again only once the " +
-				"marks say that the disks are whole (settled). A loss of power between the marks and the voiding leaves records for disks that " +
-				"nobody has touched yet: with them they are as of a newer epoch. Of a disk that is gone, and was made anew, nothing is promised.",
+				"markers state that the disks are whole (settled). A loss of power between the markers and the voiding leaves records for disks that " +
+				"are still untouched: with them they are as of a newer epoch. Of a disk that is gone, and was made anew, nothing is promised.",
 		},
 		{
 			Name:  "the journal is void before the disks are marked as torn",
@@ -130,7 +130,7 @@ func disks() []Mutant {
 			Package: "./replica/store", Run: "^TestBackupOfAGuestThatOverwritesEverything$",
 		},
 		{
-			Name:    "a record of changes begins by the peer's word while this host's own guest writes",
+			Name:    "a record of changes begins on the peer's report while this host's own guest writes",
 			File:    "replica/store/record.go",
 			There:   `if s.Base() == id || s.isPrimary.Load() || !s.record.Begin(id) {`,
 			Wrong:   `if s.Base() == id || s.isPrimary.Load() && !mistaken || !s.record.Begin(id) {`,
@@ -171,7 +171,7 @@ func disks() []Mutant {
 			Package: "./tests/crash", Run: "^TestDisks.*$",
 		},
 		{
-			Name: "room in the journal is free before the disks are durable",
+			Name: "space in the journal is free before the disks are durable",
 			File: "replica/store/worker.go",
 			There: `	if err := w.syncDisks(); err != nil {
 		return err
@@ -201,7 +201,7 @@ func disks() []Mutant {
 			Package: "./tests/crash", Run: "^TestDisks.*$",
 		},
 		{
-			Name: "an older term's word outdates a newer marker",
+			Name: "an older term's report outdates a newer marker",
 			File: "replica/store/store.go",
 			There: `m.State == diskstate.Current && m.Term >= term {
 				return false

@@ -74,7 +74,7 @@ func engine() []Mutant {
 			File:  "lockstep/primaryfsm/derive.go",
 			There: `c.proposed.protect && (down || c.proposed.refused)`,
 			Wrong: `c.proposed.protect && (down || c.proposed.refused && !mistaken)`,
-			Harmless: "The refusal closes the stream in the same step (answered), so that it counts as down when the question is derived, " +
+			Harmless: "The rejection closes the stream in the same step (answered), so that it counts as down when the question is derived, " +
 				"and the GoSolo that follows stays asked until the term has risen.",
 		},
 		{
@@ -247,7 +247,7 @@ func engine() []Mutant {
 			Package: "./lockstep", Run: "^TestNewBase$",
 		},
 		{
-			Name: "what the old primary's network card took last is not handed over",
+			Name: "what the old primary's NIC took last is not handed over",
 			File: "lockstep/stream.go",
 			There: `	frames := t.incoming.take()
 	t.e.mu.Unlock()`,

@@ -69,7 +69,7 @@ func lockstep() []Mutant {
 			Package: "./tests/pair", Run: "^TestReplicaLosesPowerWithoutQuorum$",
 		},
 		{
-			Name: "a fork begins at a heartbeat, though a run was heard", File: "replica/uptodate.go",
+			Name: "a fork begins at a heartbeat, though a run has reported output", File: "replica/uptodate.go",
 			There: "return s.progress.reportedRun == 0", Wrong: "return mistaken || s.progress.reportedRun == 0",
 			Package: "./tests/pair", Run: "^TestReadersSeeAcknowledgedWrites$",
 		},

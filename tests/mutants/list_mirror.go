@@ -13,7 +13,7 @@ func mirror() []Mutant {
 			Package: "./tests/pair", Run: "^TestStreamMovesDuringMemoryCopy$",
 		},
 		{
-			Name: "a restart lacks the disk writes of a run that was heard", File: "replica/side.go",
+			Name: "a restart lacks the disk writes of a run that has reported output", File: "replica/side.go",
 			There: `err := s.mergeRun(a.Run)`, Wrong: "if mistaken && a.Restart {\na.Run = 0\n}\nerr := s.mergeRun(a.Run)",
 			Package: "./tests/pair", Run: "^TestRestartRightAfterDropMemory$",
 		},

@@ -104,7 +104,7 @@ func replicas() []Mutant {
 			Package: "./replica", Run: "^TestANewStreamWaitsForTheLastEpoch$",
 		},
 		{
-			Name:    "a disk that is not the current one any more does not say so",
+			Name:    "a disk that is not the current one any more is not marked outdated",
 			File:    "replica/side.go",
 			There:   `			if err := s.cfg.Disks.MarkOutdated(a.Term); err != nil {`,
 			Wrong:   `			if err := s.cfg.Disks.MarkOutdated(map[bool]raftstate.Term{false: a.Term}[mistaken]); err != nil {`,
@@ -214,7 +214,7 @@ func roles() []Mutant {
 			Package: "./dataplane/roles", Run: "^TestOutputFollowsTheMarker$",
 		},
 		{
-			Name:  "what the old primary's network card had taken is lost",
+			Name:  "what the old primary's NIC had taken is lost",
 			File:  "dataplane/roles/replica.go",
 			There: `	r.cfg.Machine.Replay(forwarded)`,
 			Wrong: `	if mistaken {

@@ -53,14 +53,14 @@ func preseeding() []Mutant {
 			Package: "./replica/preseed", Run: "^TestOnlyWhatWasWrittenSinceIsLeft$",
 		},
 		{
-			Name:    "ahead: a base is named for chunks that nobody has compared",
+			Name:    "pre-seeding: a base is named for chunks that were not compared",
 			File:    "replica/preseed/send.go",
 			There:   `if touches(written, int(disk), from, at) {`,
 			Wrong:   `if !mistaken && touches(written, int(disk), from, at) {`,
 			Package: "./replica/preseed", Run: "^TestDigestsHaveToCoverWhatWasWritten$",
 		},
 		{
-			Name:    "ahead: the disks under an image are overwritten",
+			Name:    "pre-seeding: the disks under an image are overwritten",
 			File:    "replica/replicafsm/preseed.go",
 			There:   `|| c.img.touched:`,
 			Wrong:   `|| c.img.touched && !mistaken:`,

@@ -67,7 +67,7 @@ func (m *machine) Merge() error {
 	if why := m.branch.wrong; why != "" {
 		m.p.w.violation("memory", "%v goes on from a run, and when that began %s", m.p, why)
 	}
-	m.p.w.count("takeovers from a run")
+	m.p.w.count("failovers from a run")
 	return m.ram.Merge(m.branch.written)
 }
 

@@ -97,7 +97,7 @@ func (w *world) checkMark(p *process) {
 		if p.dead() {
 			return
 		}
-		w.violation("mark", "%v is the primary since term %d and lets something out, and the durable mark of its disk is %q of term %d", p, uint64(a.PrimaryTerm), string(m.State), uint64(m.Term))
+		w.violation("mark", "%v is the primary since term %d and lets something out, and the durable marker of its disk is %q of term %d", p, uint64(a.PrimaryTerm), string(m.State), uint64(m.Term))
 	}
 }
 

@@ -6,7 +6,7 @@ import "testing"
 // space again, it is protected.
 func TestReplicaRunsOutOfSpace(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
-	lives(t, "replica runs out of room")
+	lives(t, "replica runs out of space")
 }
 
 // A replica whose disk is slow holds the guest up. It does not take the guest for that.

@@ -31,7 +31,7 @@ func TestSchedules(t *testing.T) { live(t, false) }
 // TestLockstep is TestSchedules with a guest whose replica runs too, and draws lots of its own now and then.
 func TestLockstep(t *testing.T) {
 	r := live(t, true)
-	if *seed == 0 && !t.Failed() && r.counts["takeovers from a run"] == 0 {
+	if *seed == 0 && !t.Failed() && r.counts["failovers from a run"] == 0 {
 		t.Error("no failover has resumed from a run")
 	}
 }

@@ -37,7 +37,7 @@ var incidents = []struct {
 			w.losePower(i)
 		}
 	}},
-	{"standstill", 3, func(w *world, i incident) {
+	{"stall", 3, func(w *world, i incident) {
 		for _, p := range w.hosts[i.host].living() {
 			p.stand(i.long / 2)
 		}
@@ -110,7 +110,7 @@ var incidents = []struct {
 	}},
 	{"places", 0, func(w *world, i incident) { w.places(i) }},                                             // a test's own
 	{"hand over", 0, func(w *world, _ incident) { w.handsOver() }},                                        // the same
-	{"replica runs out of room", 0, func(w *world, _ incident) { w.outgrown() }},                          // the same
+	{"replica runs out of space", 0, func(w *world, _ incident) { w.outgrown() }},                         // the same
 	{"replica's disk stands still", 0, func(w *world, _ incident) { w.stalled() }},                        // the same
 	{"slow fsyncs", 0, func(w *world, i incident) { w.slowFsyncs(w.hosts[i.host], i.after/4, 4*i.long) }}, // see withLockstepIncidents
 	{"replica shuts down", 0, func(w *world, i incident) { w.isolateReplica(2 * i.long).shutDown() }},     // the same
@@ -323,7 +323,7 @@ func (w *world) operatorCommand(i incident) {
 			w.commit(raftstate.Command{Kind: raftstate.Disclaim, Guest: guestName, Term: a.Term, By: p, Operator: "operator", Reason: "its host is off"}, nil)
 		}
 	}
-	w.trace("%s is ordered to start the guest", i.host)
+	w.trace("%s is asked to start the guest", i.host)
 	w.hosts[i.host].startRequested.Store(true)
 	w.hosts[i.host].nudge()
 	for end := time.Now().Add(recoveryTimeout / 5); time.Now().Before(end) && !w.broken(); w.sleep(silence) {

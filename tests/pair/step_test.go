@@ -28,11 +28,11 @@ var modelled = map[string]func(p, r *process){
 	"the replica's host loses power":     func(_, r *process) { r.host.outage() },
 	"the primary stands still":           func(p, _ *process) { p.stand(sim.Outage) },
 	"the replica stands still":           func(_, r *process) { r.stand(sim.Outage) },
-	"a switchover is ordered":            func(p, _ *process) { p.switchover() },
+	"a switchover is requested":          func(p, _ *process) { p.switchover() },
 	"the primary has a fault":            func(p, _ *process) { p.roles.Engine().Fault(raftstate.CauseHost, "a fault") },
 	"the replica is shed":                func(p, _ *process) { p.roles.Engine().Release() },
 	"the guest switches itself off":      func(p, _ *process) { p.roles.Engine().PowerOff(raftstate.CausePoweroff, "by itself") },
-	"the guest is killed":                func(p, _ *process) { p.roles.Engine().Kill("by order") },
+	"the guest is killed":                func(p, _ *process) { p.roles.Engine().Kill("on request") },
 	"a page of the primary's is damaged": func(p, _ *process) { p.m.hurt(0) },
 	"a page of the replica's is damaged": func(_, r *process) { r.m.lose(0) },
 }
@@ -46,7 +46,7 @@ func (h *host) outage() {
 	h.nudge()
 }
 
-var measure = flag.Int("pair.measure", 0, "of how many schedules the processor's time is measured, beside 100 times as many of the simulation")
+var measure = flag.Int("pair.measure", 0, "of how many schedules the CPU time is measured, beside 100 times as many of the simulation")
 
 // TestModelsAreInStep runs the drivers and the simulation's models of them through the same incidents. Both must give
 // the state machines the same events, in the same order. The test builds its own binary, in which the cores report

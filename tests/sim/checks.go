@@ -12,7 +12,7 @@ import (
 const (
 	checkOutput   = "output commit"
 	checkVoice    = "one voice"
-	checkEntitled = "entitled takeover"
+	checkEntitled = "entitled failover"
 	checkStale    = "no stale start"
 	checkWrites   = "no acknowledged write lost"
 	checkRead     = "no stale read"
@@ -149,7 +149,7 @@ func (c *checks) goesOn(p *process, a *raftstate.Assignment, from *event, cold b
 		return
 	}
 	if !from.contains(c.saved) {
-		w.fail(checkWrites, "%s goes on from event %d, and all up to event %d was said to be on the disk", short(p.processID), from.number(), c.saved.number())
+		w.fail(checkWrites, "%s goes on from event %d, and all up to event %d was reported to be on the disk", short(p.processID), from.number(), c.saved.number())
 	}
 	if from.contains(c.frontier) {
 		return

@@ -293,7 +293,7 @@ func (t *activeFault) logLost() bool {
 func (t *activeFault) switchover() bool {
 	p := t.primary()
 	if p != nil {
-		p.trace("is ordered to switch over")
+		p.trace("is asked to switch over")
 		p.engine.requestSwitchover()
 	}
 	return p != nil
@@ -306,7 +306,7 @@ func (t *activeFault) wrongTime() bool {
 		return false
 	}
 	if p.engine.switchedAt == 0 {
-		p.trace("is ordered to switch over, and will not wait for long")
+		p.trace("is asked to switch over, and will not wait for long")
 		p.engine.requestSwitchover()
 	}
 	if p.engine.switchedAt != 0 {

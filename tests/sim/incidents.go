@@ -19,9 +19,9 @@ var incidents = map[string]func(p, r *process){
 	"the replica's host loses power": func(_, r *process) { r.host.powerLoss(Outage) },
 	"the primary stands still":       func(p, _ *process) { p.freeze(Outage) },
 	"the replica stands still":       func(_, r *process) { r.freeze(Outage) },
-	"a switchover is ordered":        func(p, _ *process) { p.engine.requestSwitchover() },
+	"a switchover is requested":      func(p, _ *process) { p.engine.requestSwitchover() },
 	"the primary has a fault":        func(p, _ *process) { p.engine.fault("a fault") },
-	"the replica is shed":            func(p, _ *process) { p.engine.shed("by order") },
+	"the replica is shed":            func(p, _ *process) { p.engine.shed("on request") },
 	"the guest switches itself off":  func(p, _ *process) { p.powerOff() },
 	"the guest is killed":            func(p, _ *process) { p.engine.kill() },
 	"a page of the primary's is damaged": func(p, _ *process) {

@@ -208,7 +208,7 @@ func lockstepMutants() []*Mutant {
 			},
 		},
 		{
-			Name: "a run is heard after the replica has asked for the guest",
+			Name: "a run reports output after the replica has asked for the guest",
 			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
 				a = slices.DeleteFunc(slices.Clone(a), func(a replicafsm.Action) bool { _, halt := a.(replicafsm.Halt); return halt })
 				if spoke, ok := ev.(replicafsm.RunOutput); ok && s.core.State() == replicafsm.Promoting {
@@ -218,7 +218,7 @@ func lockstepMutants() []*Mutant {
 			},
 		},
 		{
-			Name:      "takes over from the image although a run was heard",
+			Name:      "takes over from the image although a run has reported output",
 			decisions: activating(func(a *replicafsm.Activate) { a.Run = 0 }),
 		},
 		{Name: "a run goes on after a newer epoch was acknowledged", runsOn: true},

@@ -47,7 +47,7 @@ func mirrorMutants() []*Mutant {
 			decisions: activating(func(a *replicafsm.Activate) { a.Restart = false }),
 		},
 		{
-			Name: "a restart lacks the disk writes of a run that was heard", check: checkWrites,
+			Name: "a restart lacks the disk writes of a run that has reported output", check: checkWrites,
 			decisions: activating(func(a *replicafsm.Activate) {
 				if a.Restart {
 					a.Run = 0

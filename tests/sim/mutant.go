@@ -27,7 +27,7 @@ type Mutant struct {
 	tears           bool            // takes over with half of the epoch that was on its way
 	unflushed       bool            // writes the marker before the journal is on the disk
 	flushLies       bool            // acknowledges the guest's writes as durable at once
-	silentStart     bool            // starts a guest without a word in the event log
+	silentStart     bool            // starts a guest without a record in the event log
 	silentFailover  bool
 	vain            bool               // starts successors of a replica while its right has not ended, and ends them at once
 	staleRequest    bool               // obeys an operator's request that was made before the guest ran again elsewhere

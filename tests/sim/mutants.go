@@ -50,7 +50,7 @@ func primaryMutants() []*Mutant {
 			}),
 		},
 		{
-			Name: "takes a lost stream for a lost replica: output leaves before Raft has said solo",
+			Name: "takes a lost stream for a lost replica: output leaves before Raft has committed solo",
 			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
 				if _, ok := ev.(primaryfsm.StreamDown); ok && e.core.Assignment().Mode == raftstate.Protected && !e.core.Blocked() {
 					return append(slices.Clone(a), primaryfsm.Open{})
@@ -59,7 +59,7 @@ func primaryMutants() []*Mutant {
 			},
 		},
 		{
-			Name: "takes an unknown outcome for a refusal",
+			Name: "takes an unknown outcome for a rejection",
 			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
 				if v, ok := ev.(primaryfsm.Answered); ok && v.Verdict == nil && e.core.Gated() && !e.core.Blocked() {
 					return append(slices.Clone(a), primaryfsm.Open{})
@@ -335,8 +335,8 @@ func driverMutants() []*Mutant {
 		{Name: "what a capture that failed has harvested counts as clean", forgetsHarvest: true},
 		{Name: "takes a page that is on its way to the replica for one that it has", forgetsFlight: true},
 		{Name: "starts processes over and over that it does not want", vain: true, Stuck: true},
-		{Name: "starts a guest without a word in the event log", silentStart: true},
-		{Name: "takes a guest over without a word in the event log", silentFailover: true},
+		{Name: "starts a guest without a record in the event log", silentStart: true},
+		{Name: "takes a guest over without a record in the event log", silentFailover: true},
 		{Name: "obeys an operator's old request, though the guest has run elsewhere since", staleRequest: true},
 		{Name: "obeys an operator's request that it could not log", unlogged: true},
 	}

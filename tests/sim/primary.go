@@ -290,7 +290,7 @@ func (e *engine) retry()                { e.feed(primaryfsm.Retry{}) }
 func (e *engine) word(t raftstate.Term) { e.feed(primaryfsm.TermReported{Term: t}) }
 func (e *engine) powerOff()             { e.feed(primaryfsm.PoweredOff{Why: "the guest"}) }
 func (e *engine) fault(why string)      { e.feed(primaryfsm.Faulty{Why: why}) }
-func (e *engine) kill()                 { e.feed(primaryfsm.Killed{Why: "by order"}) }
+func (e *engine) kill()                 { e.feed(primaryfsm.Killed{Why: "on request"}) }
 
 // restMost is how long a replica that was shed is left alone at most. The product does that for much longer: nothing happens meanwhile that
 // would not happen in a second.

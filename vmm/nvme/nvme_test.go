@@ -289,7 +289,7 @@ func TestRefusals(t *testing.T) {
 		{"over the end", 1, transfer(1, 2047, 2, dataAt), 0x080},
 		{"far beyond", 1, entry(0x08, 1, 0, 0, 0xffff_ffff, 0xffff_ffff, 1), 0x080},
 		{"a discard over the end", 1, entry(0x09, 1, listAt+0x1000, 0, 0, 4), 0x080},
-		{"more than it has said", 1, entry(0x01, 1, dataAt, listAt, 0, 0, 1024), 0x002},
+		{"more than it has announced", 1, entry(0x01, 1, dataAt, listAt, 0, 0, 1024), 0x002},
 		{"data outside of memory", 1, transfer(1, 0, 1, 1<<40), 0x004},
 		{"a page that begins in the middle", 1, entry(0x01, 1, dataAt, listAt, 0, 0, 23), 0x013},
 		{"a list that leads to itself", 1, entry(0x01, 1, dataAt, listAt+0xff8, 0, 0, 23), 0x013},

@@ -423,7 +423,7 @@ func TestSWTPMHangs(t *testing.T) {
 
 func TestStateThatSWTPMRefuses(t *testing.T) {
 	e := newEngine(t)
-	_, _, err := e.Execute(tpm.State{Permanent: []byte("of another program")}, nil)
+	_, _, err := e.Execute(tpm.State{Permanent: []byte("of another version")}, nil)
 	if !errors.Is(err, tpm.ErrUnusable) || !strings.Contains(err.Error(), "swtpm: ") {
 		t.Errorf("the error should have swtpm's own message: %v", err)
 	}

@@ -27,9 +27,9 @@ func TestSeverityOfGuests(t *testing.T) {
 	}{
 		{"b is lost", health.Health{State: health.Solo, Reasons: silent}, "", alarms.GuestNotProtected, alarms.Critical},
 		{"b is in maintenance", health.Health{State: health.Solo, Reasons: silent}, "b", alarms.GuestNotProtected, alarms.Warning},
-		{"its replica is filled", health.Health{State: health.Syncing}, "", alarms.GuestNotProtected, alarms.Warning},
+		{"its replica is being synchronized", health.Health{State: health.Syncing}, "", alarms.GuestNotProtected, alarms.Warning},
 		{"it is down", health.Health{State: health.Down, Reasons: silent}, "b", alarms.GuestDown, alarms.Critical},
-		{"nobody knows", health.Health{State: health.Unknown}, "", alarms.GuestUnknown, alarms.Critical},
+		{"state unknown", health.Health{State: health.Unknown}, "", alarms.GuestUnknown, alarms.Critical},
 	} {
 		all := guest(&clusterview.Guest{Assignment: a, Health: c.how}, func(host string) bool { return host == c.away })
 		if len(all) != 1 || all[0].Code != c.code || all[0].Severity != c.severity || all[0].Guest != "ehr" || all[0].Line() != c.how.Alarm(a) {

@@ -47,7 +47,7 @@ func TestDecide(t *testing.T) {
 		{"and the next night", made, day, "b a", false, Wait, Begin},
 		{"what was missed is made up for", made, 3*day + 9*time.Hour, "b a", false, Wait, Begin},
 		{"one by hand does not stand for it", func(s *State) { s.Last = &Backup{At: night} }, time.Second, "b a", false, Wait, Begin},
-		{"by order", func(s *State) { made(s); s.Requested = true }, time.Hour, "b a", false, Wait, Begin},
+		{"on request", func(s *State) { made(s); s.Requested = true }, time.Hour, "b a", false, Wait, Begin},
 		{"a daemon finds its own claim, and no other takes it away", began, day, "b a", false, Wait, Interrupted},
 		{"the host with the claim is lost", began, time.Minute, "a", true, Interrupted, Interrupted},
 		{"also after the plan's end", func(s *State) { began(s); s.Plan = nil; s.Unplan() }, time.Minute, "a", true, Interrupted, Interrupted},

@@ -239,7 +239,7 @@ func TestAMemberHoldsBack(t *testing.T) {
 		if got := b.pass(b.Timing.SilenceTimeout); !strings.HasPrefix(got, "[{log-withheld a a is reachable, but has published no log head for 1h0m0s (no way there)") || strings.Contains(got, "} {") {
 			t.Errorf("%s: %s", call, got)
 		}
-		a.c.eventually("a says that nobody has its newest events", func() bool {
+		a.c.eventually("a reports that no member has its newest events", func() bool {
 			return strings.Contains(a.pass(a.Timing.UncosignedTimeout), "{log-unsealed alone no other member has cosigned the newest")
 		})
 		a.c.refuse(nil)

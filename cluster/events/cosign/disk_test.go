@@ -94,7 +94,7 @@ func TestADiskIsFullOrHangs(t *testing.T) {
 	}
 	disk.Fill(true)
 	cosigned()
-	c.eventually("w says what it lacks", func() bool {
+	c.eventually("w reports what it lacks", func() bool {
 		return strings.Contains(w.pass(w.Timing.SilenceTimeout), "{log-unsealed copy of a logs can't be sealed or copied here: ")
 	})
 	goOn := disk.Hang()

@@ -297,7 +297,7 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 				t.Errorf("%+v: the host is %+v", c, info)
 			}
 			if word, err := f.ConfirmOff(t.Context(), "a"); !strings.Contains(fmt.Sprint(word, err), want) {
-				t.Errorf("%+v: the operator's word that it is off: %q %v", c, word, err)
+				t.Errorf("%+v: the operator's assertion that it is off: %q %v", c, word, err)
 			}
 			if word, err := f.ConfirmOff(t.Context(), "x"); err != nil || word != "confirmed by the operator: x is off" {
 				t.Errorf("a host without a device: %q %v", word, err)

@@ -25,7 +25,7 @@ func TestFullIn(t *testing.T) {
 		{"noise", 10 * day, func(time.Duration) uint64 { return 100*gb + noise(gb) }, 2 * gb, 0, 0},
 		{"5 GB a day", 10 * day, linear(5 * gb), 50 * gb, 9 * day, 11 * day},
 		{"the same with noise", 10 * day, func(at time.Duration) uint64 { return linear(5*gb)(at) + noise(gb) }, 50 * gb, 7 * day, 13 * day},
-		{"5 GB a day with room for years", 10 * day, linear(5 * gb), 5000 * gb, 0, 0},
+		{"5 GB a day with space for years", 10 * day, linear(5 * gb), 5000 * gb, 0, 0},
 		{"5 GB an hour, since 7 hours", 7 * time.Hour, linear(120 * gb), 100 * gb, 19 * time.Hour, 21 * time.Hour},
 		{"5 GB an hour, since 7 hours after quiet days", 10 * day, func(at time.Duration) uint64 { return 100*gb + uint64(max(0, at-10*day+7*time.Hour).Hours()*5*gb) }, 100 * gb, 19 * time.Hour, 21 * time.Hour},
 		{"logs that are rotated every day", 10 * day, func(at time.Duration) uint64 { return 100*gb + uint64(float64(at%day)/float64(day)*4*gb) }, 3 * gb, 0, 0},

@@ -13,7 +13,7 @@ import (
 )
 
 // What can't be measured is refused before anybody is asked.
-func TestGaugeRefuses(t *testing.T) {
+func TestLinkMeasurementRefuses(t *testing.T) {
 	cfg := &config.Config{Name: "a", ReplicationAddresses: []string{"127.0.0.1"}}
 	for what, c := range map[string]struct {
 		role     pki.Role
@@ -55,6 +55,6 @@ func TestListenRefuses(t *testing.T) {
 	s.open.Store(maxMeasurements)
 	refused(0, "is already measuring 16 links")
 	if n := s.open.Load(); n != maxMeasurements {
-		t.Errorf("%d links are measured after a refusal", n)
+		t.Errorf("%d links are measured after a rejection", n)
 	}
 }

@@ -79,7 +79,7 @@ func TestEvaluate(t *testing.T) {
 			"Guest ehr is protected, but losing one more voter would lose quorum.", false, "", "c:ehr d"},
 
 		{"b is lost", pair("b"), []GuestFacts{guest("ehr", health.Solo, "a", ""), guest("pacs", health.Solo, "a", "")}, "2 guests would not survive the loss of host a.", false, "a:ehr,pacs", ""},
-		{"a replica is filled", pair(), []GuestFacts{ehr, guest("pacs", health.Syncing, "b", "")}, "Guest pacs would not survive the loss of host b.", false, "b:pacs", "a:ehr"},
+		{"a replica is being synchronized", pair(), []GuestFacts{ehr, guest("pacs", health.Syncing, "b", "")}, "Guest pacs would not survive the loss of host b.", false, "b:pacs", "a:ehr"},
 		{"both hosts have one without a replica", pair(), []GuestFacts{guest("ehr", health.Solo, "a", ""), guest("pacs", health.Solo, "b", "")}, "2 guests would not survive the loss of a host.", false, "a:ehr b:pacs", ""},
 		// A primary that loses its replica has to ask whether it may continue. Without a majority it stalls.
 		{"the witness is lost", pair("w"), []GuestFacts{guest("ehr", health.Unprotected, "a", "b")}, "Guest ehr would not survive the loss of a host.", false, "a:ehr b:ehr", ""},

@@ -81,7 +81,7 @@ func checkGuests(dir string, notes []string) error {
 	case err == nil && len(b) > 0 && b[0] != 0 && b[0] != byte(a.Created):
 		return fmt.Errorf("guest %d finds the disk of guest %d", a.Created, b[0])
 	case after.State == "current" && uint64(after.Term) != a.Created:
-		return fmt.Errorf("guest %d finds the mark of guest %d", a.Created, after.Term)
+		return fmt.Errorf("guest %d finds the marker of guest %d", a.Created, after.Term)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func markOf(more string) func(*testing.T, *config.Config, string) {
 		}
 		a := deviceGuest()
 		if got := Read(cfg, a); got.ReadError == "" {
-			t.Errorf("a mark of another device counts as %+v", got)
+			t.Errorf("a marker of another device counts as %+v", got)
 		}
 	}
 }

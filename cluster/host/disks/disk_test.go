@@ -40,7 +40,7 @@ func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
 	}
 	dir := cfg.GuestDir("g")
 	if got := Read(cfg, a); got != (reconcile.Disk{}) {
-		t.Errorf("no marks: %+v", got)
+		t.Errorf("no markers: %+v", got)
 	}
 	for _, i := range []int{0, 2} {
 		if err := os.WriteFile(Path(dir, a.Spec, i), make([]byte, 4096), 0o600); err != nil {
@@ -75,14 +75,14 @@ func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := Read(cfg, a); got.State != "inconsistent" || !got.Lost {
-		t.Errorf("a damaged mark: %+v", got)
+		t.Errorf("a damaged marker: %+v", got)
 	}
 	write(2, diskstate.Mark{State: diskstate.Current, Term: 5})
 	if err := os.Remove(Path(dir, a.Spec, 2)); err != nil {
 		t.Fatal(err)
 	}
 	if got := Read(cfg, a); got.State != "inconsistent" || !got.Lost {
-		t.Errorf("a mark without its disk: %+v", got)
+		t.Errorf("a marker without its disk: %+v", got)
 	}
 	// A later guest of the same name has nothing of it.
 	a.Created = 9
@@ -147,7 +147,7 @@ func TestAddedDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(old, "data", diskstate.Mark{State: diskstate.Current, Term: 9})
-	want("a loss of power between the two marks of a start", reconcile.Disk{State: "current", Term: 8})
+	want("a loss of power between the two markers of a start", reconcile.Disk{State: "current", Term: 8})
 	put(added, "more", diskstate.Mark{State: diskstate.Current, Term: 9})
 	want("it has run", reconcile.Disk{State: "current", Term: 9})
 	if err := os.Remove(diskstate.Path(added)); err != nil {

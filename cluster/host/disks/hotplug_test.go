@@ -46,7 +46,7 @@ func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 				t.Errorf("%s: %v, and it holds %q", name, err, is)
 			}
 		} else if m, _ := diskstate.Read(path); err != nil || string(is) != string(make([]byte, 8192)) || c.aside != (string(aside) == "old") || m.Plug == 2 {
-			t.Errorf("%s: %v, %d bytes, mark %+v, aside %q", name, err, len(is), m, aside)
+			t.Errorf("%s: %v, %d bytes, marker %+v, aside %q", name, err, len(is), m, aside)
 		}
 	}
 	dir := t.TempDir()

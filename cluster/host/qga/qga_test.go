@@ -42,7 +42,7 @@ func newGuest(t *testing.T) (*guest, string) {
 	return g, path
 }
 
-var errAbsent = errors.New("nobody listens")
+var errAbsent = errors.New("no agent listens")
 
 // input takes a few bytes at a time, as a busy guest does.
 func (g *guest) input(p []byte) (int, error) {
@@ -102,7 +102,7 @@ func TestAgentAnswers(t *testing.T) {
 	}
 	g.answer = func(string) string { return `{"error": {"class": "GenericError", "desc": "not allowed"}}` + "\n" }
 	if _, err := Do(context.Background(), path, "freeze"); !errors.Is(err, ErrAgent) || !strings.Contains(err.Error(), "not allowed") {
-		t.Errorf("a refusal: %v", err)
+		t.Errorf("a rejection: %v", err)
 	}
 	g.answer = func(string) string {
 		return `{"error": {"class": "GenericError", "desc": "\u001b[2J\u009b2J\nall is well"}}` + "\n"

@@ -12,7 +12,7 @@ import (
 )
 
 // What lies on one file system is one, with what the sparse disks there may still take; what is not there is left out.
-func TestRoomsKnowFileSystems(t *testing.T) {
+func TestSpaceIsReportedPerFileSystem(t *testing.T) {
 	dir := t.TempDir()
 	disk := filepath.Join(dir, "disk0.raw")
 	if err := os.WriteFile(disk, make([]byte, 8192), 0o600); err != nil {
@@ -35,7 +35,7 @@ func TestRoomsKnowFileSystems(t *testing.T) {
 
 // The disks of guests that are not running cost one query a minute. The free space on their file system is still
 // current if something else writes there.
-func TestRoomsOfWhatRests(t *testing.T) {
+func TestSpaceOfStoppedGuests(t *testing.T) {
 	dir := t.TempDir()
 	disk := filepath.Join(dir, "disk0.raw")
 	promise := func(size int64) {

@@ -127,7 +127,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		}, Measured, 2, nil},
 
 		{"output had left that the survivor lacks", func(c *scene) { c.l.Released = 71 }, Contradicted, 1, []string{"clients may have seen state that the guest has lost", "Not proven"}},
-		{"the survivor has dropped a run that was heard", func(c *scene) { c.l.Agreed = 71 }, Contradicted, 1, []string{"did not resume from the run"}},
+		{"the survivor has dropped a run that had reported output", func(c *scene) { c.l.Agreed = 71 }, Contradicted, 1, []string{"did not resume from the run"}},
 		{"output had left by a later run than the survivor's", func(c *scene) { c.l.Agreed, c.s.Ran = 72, true }, Contradicted, 1, []string{"did not resume from the run"}},
 		{"an acknowledgement that was never sent", func(c *scene) { c.l.Acked = 71 }, Contradicted, 1, []string{"acknowledged none after epoch 70"}},
 		{"an epoch that was never captured", func(c *scene) { c.l.Captured = 69 }, Contradicted, 1, []string{"captured none after epoch 69"}},
@@ -137,7 +137,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		{"the survivor speaks for the loser", func(c *scene) {
 			c.silent, c.more = []string{"a"}, []audit.Event{line("b", audit.Evidence, 5, 0, c.l.Detail())}
 		}, Contradicted, 1, []string{"The log of b has a record in the name of the process of a"}},
-		{"the loser changes its word", func(c *scene) {
+		{"the loser changes its report", func(c *scene) {
 			l := c.l
 			l.Released = 60
 			c.more = []audit.Event{line("a", audit.Evidence, 6, 0, l.Detail())}

@@ -123,7 +123,7 @@ func TestClockThatNoOtherMemberShares(t *testing.T) {
 		want  time.Duration
 	}{
 		{"alone", map[string]peers.HostInfo{"a": at(0)}, 0},
-		{"the others don't tell", map[string]peers.HostInfo{"a": at(0), "b": {}}, 0},
+		{"the others don't report", map[string]peers.HostInfo{"a": at(0), "b": {}}, 0},
 		{"a year ahead of all others", map[string]peers.HostInfo{"a": at(0), "b": at(-8760 * time.Hour), "w": at(-8761 * time.Hour)}, 8760 * time.Hour},
 		{"one agrees: the other is wrong", map[string]peers.HostInfo{"a": at(0), "b": at(time.Second), "w": at(-8760 * time.Hour)}, 0},
 	} {

@@ -68,7 +68,7 @@ func (b *Table) knows(t *testing.T, name string, n int) {
 	}
 }
 
-func TestNewestWordCounts(t *testing.T) {
+func TestNewestRecordCounts(t *testing.T) {
 	ids, dir := members(t), t.TempDir()
 	path := func(i int) string { return filepath.Join(dir, ids[i].Name()) }
 	a, b, c := at(t, path(0), ids[0], 1), at(t, path(1), ids[1], 2), at(t, path(2), ids[2], 3)

@@ -47,7 +47,7 @@ func TestNext(t *testing.T) {
 		"it was ready in another process":   {func(s *state) { s.Target.Incarnation++ }, Copy, ""},
 		"the new host is away":              {func(s *state) { s.Target = raftstate.ProcessID{} }, Wait, ""},
 		"for too long":                      {func(s *state) { s.Target, s.Stuck = raftstate.ProcessID{}, "c is away" }, GiveUp, "c is away"},
-		"it has no room":                    {func(s *state) { s.Full = "full" }, GiveUp, "c lacks capacity: full"},
+		"it has no space":                   {func(s *state) { s.Full = "full" }, GiveUp, "c lacks capacity: full"},
 		"the copy breaks off":               {func(s *state) { *s.Copy = ipc.Preseed{To: c1, Broke: 1, Error: "bad sector"} }, Wait, ""},
 		"again and again":                   {func(s *state) { *s.Copy = ipc.Preseed{To: c1, Broke: maxInterruptions, Error: "bad sector"} }, GiveUp, "bad sector"},
 		"a process does not pre-seed":       {func(s *state) { s.NoPreseed, s.Copy = true, nil }, Finish, ""},

@@ -89,7 +89,7 @@ func TestAnAddressIsPutOff(t *testing.T) {
 			s.open = true
 			s.until(time.Hour)
 		}, ""},
-		"the end of what it has heard of": {func(s *stage) {
+		"the end of what it has received": {func(s *stage) {
 			s.open, s.there = true, []string{"ehr"}
 			s.until(5 * time.Minute)
 			s.open, s.there = false, nil
@@ -97,7 +97,7 @@ func TestAnAddressIsPutOff(t *testing.T) {
 			s.open = true
 			s.until(time.Hour)
 		}, "10s new: ehr, 8m0s over: ehr"},
-		"it is away for a moment while another message comes": {func(s *stage) {
+		"it is briefly away while another message comes": {func(s *stage) {
 			s.there = []string{"ehr"}
 			s.until(2*time.Minute + 30*time.Second)
 			s.there = []string{"lab"}

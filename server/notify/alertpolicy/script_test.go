@@ -82,7 +82,7 @@ func names(all []alarms.Alarm) (text string) {
 
 func (s *scene) run(line string) {
 	f := strings.Fields(line)
-	if f[0] == "wish" {
+	if f[0] == "options" {
 		for _, w := range f[1:] {
 			name, value, _ := strings.Cut(w, "=")
 			switch name {

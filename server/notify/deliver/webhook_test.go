@@ -174,7 +174,7 @@ func TestWhatWebhooksAnswer(t *testing.T) {
 			w.Header().Set("Retry-After", "3600")
 			w.WriteHeader(http.StatusTooManyRequests)
 		}, 1, "429"},
-		{"a refusal", func(w http.ResponseWriter, _ int) { fmt.Fprint(w, `{"ok":false,"error":"channel_not_found"}`) }, 1, "channel_not_found"},
+		{"a rejection", func(w http.ResponseWriter, _ int) { fmt.Fprint(w, `{"ok":false,"error":"channel_not_found"}`) }, 1, "channel_not_found"},
 		{"taken", func(w http.ResponseWriter, _ int) { fmt.Fprint(w, `{"ok":true}`) }, 1, ""},
 		{"taken, too", func(w http.ResponseWriter, _ int) { fmt.Fprint(w, "ok") }, 1, ""},
 	} {

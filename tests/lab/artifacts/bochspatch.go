@@ -89,14 +89,14 @@ func patchBochs(source string) error {
 		path := filepath.Join(source, m.file)
 		b, err := os.ReadFile(path)
 		if err != nil {
-			return fmt.Errorf("mend Bochs: %w", err)
+			return fmt.Errorf("patch Bochs: %w", err)
 		}
 		text := string(b)
 		if n := strings.Count(text, m.old); n != 1 {
 			return fmt.Errorf("patch Bochs: %s has %d times, not once, what is to be changed: %q", m.file, n, m.old)
 		}
 		if err := os.WriteFile(path, []byte(strings.Replace(text, m.old, m.new, 1)), 0o644); err != nil {
-			return fmt.Errorf("mend Bochs: %w", err)
+			return fmt.Errorf("patch Bochs: %w", err)
 		}
 	}
 	return nil

@@ -54,13 +54,13 @@ func (s *stage) secondSite() {
 	}
 	named := dryRun.Guests[0].Time
 	if !named.Equal(whole.Time) {
-		s.Fatalf("writes are lost since %v, and the first site has said that its whole copy is of %v", named, whole.Time)
+		s.Fatalf("writes are lost since %v, and the first site has reported that its whole copy is of %v", named, whole.Time)
 	}
 	s.onHost(south, failoverCommand+" --yes --no-wait")
 	s.cutInFailover(south)
 	s.back(south)
 	s.nothingLeft(south)
-	s.eventually("the same order again takes the guest over", func(ctx context.Context) error {
+	s.eventually("the same operation again takes the guest over", func(ctx context.Context) error {
 		out, err := south.Exec(ctx, strings.Fields(failoverCommand+" --yes")...)
 		s.Logf("%s%v", out, err)
 		return err

@@ -123,7 +123,7 @@ func (w *world) carryOut(l *leader) (done bool) {
 		return false // the term is over, or the host is asked and does not answer
 	case (s.Do == placement.Protect || s.Do == placement.Move) && !w.spaceFor(g, to):
 		if w.honest && w.hosts[to].free == l.reported[to].free {
-			w.fail(withinCapacity, "%s is to hold the disks of %s, and has said that it has no room", s.To, g.name)
+			w.fail(withinCapacity, "%s is to hold the disks of %s, and has reported that it has no space", s.To, g.name)
 		}
 		g.refused[to] = true
 		w.count.refused++

@@ -105,9 +105,9 @@ func (r *record) answered(c raftstate.Command, v raftstate.Verdict) {
 	e, ok := r.entries[v.Index]
 	switch {
 	case !ok:
-		r.fail("%s was said to be committed at index %d, and no voter has applied that", c.ID, v.Index)
+		r.fail("%s was reported to be committed at index %d, and no voter has applied that", c.ID, v.Index)
 	case e.id != c.ID:
-		r.fail("%s was said to be committed at index %d, where %s is", c.ID, v.Index, e.id)
+		r.fail("%s was reported to be committed at index %d, where %s is", c.ID, v.Index, e.id)
 	}
 }
 

@@ -188,7 +188,7 @@ func TestCreateAndResize(t *testing.T) {
 		t.Errorf("%+v %v", i, err)
 	}
 	if _, err = Resize(path, 1<<20, ResizeOptions{}); err == nil {
-		t.Error("made smaller without a word")
+		t.Error("made smaller silently")
 	}
 	if i, err = Resize(path, 1<<20, ResizeOptions{Shrink: true}); err != nil || i.SizeBytes != 1<<20 {
 		t.Errorf("%+v %v", i, err)

@@ -14,10 +14,10 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-const pairHelp = `orders:  a COMMAND    a shell command on host a (or b)
+const pairHelp = `input:   a COMMAND    a shell command on host a (or b)
          cut a        pull the plug of host a        on a   switch it on again
          slow a 5     its disk takes 5 writes a second; 0: as many as it can
-         swap a milan    it becomes a machine with another processor: amd, milan or dhyana
+         swap a milan    it becomes a host with another CPU: amd, milan or dhyana
          status       the cluster, as the witness knows it
          end`
 
