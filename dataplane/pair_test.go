@@ -387,7 +387,7 @@ func ledgerPair(t *testing.T, change ...func(*raftstate.Spec)) (r *raft, a, b *m
 
 var processA, processB = raftstate.ProcessID{Host: "a", Incarnation: 0xa1}, raftstate.ProcessID{Host: "b", Incarnation: 0xb1}
 
-// kill ends a process without a word to anybody: its stream and its conversation with the daemon break.
+// kill ends a process without notice: its stream and its conversation with the daemon break.
 func (r *raft) kill(m *member) {
 	r.mu.Lock()
 	delete(r.procs, m.p.cfg.ProcessID)

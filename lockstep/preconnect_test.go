@@ -61,7 +61,7 @@ func TestAStreamDoesNotMoveToWhatWasMadeForASwitchover(t *testing.T) {
 	})
 }
 
-// The peer of a switchover ends the stream when it runs the guest. Until Raft's word of that comes it is not called, whatever links there are.
+// The peer of a switchover ends the stream when it runs the guest. Until Raft confirms that, it is not dialed, whatever links there are.
 func TestThePeerOfASwitchoverIsNotCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _, _ := twoLinks(t)

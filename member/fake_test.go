@@ -527,7 +527,7 @@ func (f *fake) watch(c net.Conn) {
 	f.mourn()
 }
 
-// mourn asks Raft where the stream of a protected pair is gone, also where it ended before the word of the
+// mourn asks Raft where the stream of a protected pair is gone, also where it ended before the report of the
 // protection had come; mu is held. A primary may have called the next process by then, so a replica that is gone counts as well.
 func (f *fake) mourn() {
 	lost := f.lost || f.a.Primary == f.cfg.ProcessID && f.a.IsGone(f.a.Replica)

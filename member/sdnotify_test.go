@@ -40,7 +40,7 @@ func systemd(t *testing.T) (socket string, notifications <-chan string) {
 	return socket, all
 }
 
-// The service manager kills what starts or ends for too long without a word.
+// The service manager kills what starts or ends for too long without a notification.
 func TestTheServiceManagerIsAskedForTime(t *testing.T) {
 	t.Parallel()
 	socket, notifications := systemd(t)

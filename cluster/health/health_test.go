@@ -182,7 +182,7 @@ func TestEvaluate(t *testing.T) {
 	}
 }
 
-// Behind what is wrong the detail has the word of the process that runs the guest, or a host's.
+// After what is wrong the detail has the report of the process that runs the guest, or a host's.
 func TestDetail(t *testing.T) {
 	f := facts(assigned(solo), notes("b", "no bridge lan"))
 	if d := Evaluate(f).Detail; d != "b: no bridge lan" {

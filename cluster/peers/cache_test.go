@@ -46,7 +46,7 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 	report(13*time.Second, "b", ProcessInfo{Guest: "g", ProcessID: onB})
 	is(14*time.Second, health.Protected)
 
-	// A replica may be younger than the last word of its host, which is not taken for the word that it has ended.
+	// A replica may be younger than the last report of its host, which is not taken to mean that it has ended.
 	g.Term, g.Replica.Incarnation = 5, 3
 	h.changed(g, true, now.Add(14*time.Second))
 	is(15*time.Second, health.Protected)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What the guest has made of its clock is the word of the process that runs it. It changes no term, and outlives the guest's stop.
+// What the guest has made of its clock is reported by the process that runs it. It changes no term, and outlives the guest's stop.
 func TestSetClock(t *testing.T) {
 	w := newWorld(t)
 	before := w.must(Command{Kind: Create, Spec: spec()}, Command{Kind: Start, By: a1})

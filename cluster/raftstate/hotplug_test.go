@@ -14,7 +14,7 @@ var (
 
 func (w *world) set(h Hardware) Assignment { return w.must(Command{Kind: SetHardware, Hardware: h}) }
 
-// ready is a process's word on the first step.
+// ready is a process's report on the first step.
 func (w *world) ready(by ProcessID) Command {
 	return Command{Kind: Plug, By: by, Ready: w.now().Steps()[0].Ready}
 }

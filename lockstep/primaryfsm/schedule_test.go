@@ -266,7 +266,7 @@ func (w *world) random() error {
 		case 3:
 			w.forcedStart()
 		case 4:
-			// A word can come from anywhere, at any time after the commit.
+			// A report of a term can come from anywhere, at any time after the commit.
 			return w.word()
 		case 5:
 			w.logf("replica dies")
@@ -686,7 +686,7 @@ func (w *world) check() error {
 	}
 	if w.doubtOpen && w.gateOpen && w.outcome == 0 {
 		if w.reportedTerm <= w.c.Term() && !w.c.stalled {
-			return nil // a word of a term that has been adopted since
+			return nil // a report of a term that has been adopted since
 		}
 		return fmt.Errorf("the gate is open with a doubt that no Confirm has settled")
 	}

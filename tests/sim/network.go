@@ -114,7 +114,7 @@ func (e *end) pump() {
 	}
 }
 
-// close ends the connection from this end, without a word to its own process.
+// close ends the connection from this end, without notifying its own process.
 func (e *end) close() {
 	if e.closed {
 		return

@@ -147,7 +147,7 @@ func (n *node) loseLog(away time.Duration) {
 	n.restartDaemon(away)
 }
 
-// powerLoss ends all that runs on a machine, at once and without a word.
+// powerLoss ends all that runs on a machine, at once and without notice.
 func (n *node) powerLoss(away time.Duration) {
 	for _, h := range n.hosts {
 		for _, p := range slices.Clone(h.procs) {

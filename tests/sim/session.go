@@ -91,7 +91,7 @@ func (x *session) epoch(m *sent) {
 	x.s.step(replicafsm.Staged{Conn: x.id, Epoch: m.number, Term: m.term, Syncing: m.syncing, Final: m.final, Run: m.run, NoMemory: m.memory != fullMemory, Lost: x.s.image.lostWith(m)|x.s.losing != 0})
 }
 
-// decided takes the state machine's word on this session.
+// decided takes the state machine's decision on this session.
 func (x *session) decided(a replicafsm.Action) {
 	s := x.s
 	switch a := a.(type) {

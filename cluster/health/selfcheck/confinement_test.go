@@ -33,7 +33,7 @@ func TestConfinedInPart(t *testing.T) {
 			}
 		}
 	}
-	// Each measure has its word of what to do.
+	// Each measure has its own remedy.
 	for _, m := range []string{ipc.OwnFiles, ipc.Limits, ipc.OwnUser, ipc.NoCapabilities, ipc.SystemCalls} {
 		if confinementWarning(ipc.Status{Confinement: ipc.PartialConfinementPrefix + m + " (no)"}, nil) == "" {
 			t.Errorf("%s raises no alarm", m)

@@ -76,7 +76,7 @@ func TestNewestRecordCounts(t *testing.T) {
 	a.meets(t, c)
 	b.knows(t, "a", 1)
 	c.meets(t, a)
-	c.knows(t, "b", 2) // by a's word
+	c.knows(t, "b", 2) // as reported by a
 	b.meets(t, a)
 	b.knows(t, "c", 3)
 

@@ -198,7 +198,7 @@ func (h *half) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// await waits until a guest is as wanted, by the witness's word.
+// await waits until a guest is as wanted, according to the witness.
 func (h *half) await(ctx context.Context, guest, what string, wanted func(*console.Guest) bool) (*console.Guest, error) {
 	g, err := h.ask(ctx, "w", guest, wanted)
 	if err != nil {

@@ -68,7 +68,7 @@ func TestChangesOfASystem(t *testing.T) {
 	}
 }
 
-// A licence dongle never vanishes without a word.
+// A licence dongle never vanishes silently.
 func TestUSBDevicesAreReported(t *testing.T) {
 	vmx := func(line string) string { return "memSize = \"1024\"\nfirmware = \"efi\"\n" + line }
 	vbox := func(inside string) string {
