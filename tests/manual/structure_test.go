@@ -7,13 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unicode"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/tests/manual/generated"
 )
-
-const wordLimit = 62000
 
 var (
 	settingsTable = regexp.MustCompile(`(?m)^\| setting \| values \| default \| meaning \|\n(\|.*\n)+`)
@@ -35,22 +32,6 @@ func handWritten(t *testing.T) map[string]string {
 		}
 	}
 	return pages
-}
-
-// A word is anything between spaces that has a letter or digit, also in code blocks.
-func TestWordLimit(t *testing.T) {
-	words := 0
-	for _, text := range handWritten(t) {
-		for word := range strings.FieldsSeq(text) {
-			if strings.ContainsFunc(word, unicode.IsLetter) || strings.ContainsFunc(word, unicode.IsDigit) {
-				words++
-			}
-		}
-	}
-	t.Logf("%d hand-written words", words)
-	if words == 0 || words > wordLimit {
-		t.Errorf("the manual has %d hand-written words, want 1 to %d", words, wordLimit)
-	}
 }
 
 func TestTableColumnsHaveHeadings(t *testing.T) {
