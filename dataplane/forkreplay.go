@@ -106,7 +106,7 @@ func (r *replay) deliver(p fork.TrafficRecord, offer func(int, []byte) bool) err
 	r.with(func(c *netcompare.Comparer) { c.Receive(p.NIC, p.Data) })
 	for first := time.Now(); !offer(int(p.NIC), p.Data); time.Sleep(offerInterval) {
 		if time.Since(first) > replayLimits.Timeout {
-			return fmt.Errorf("card %d of the fork has not taken a frame for %v", p.NIC, replayLimits.Timeout)
+			return fmt.Errorf("NIC %d of the fork has not taken a frame for %v", p.NIC, replayLimits.Timeout)
 		}
 	}
 	return nil

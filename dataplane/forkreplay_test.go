@@ -32,7 +32,7 @@ func TestReplay(t *testing.T) {
 		"without buffer space": {answer, answer, 0, 4 * time.Second, 3 * time.Second, "given [4s 4s]: same for 3 s, 1 answers: "},
 		"other content":        {answer, wrong, 0, 0, 3 * time.Second, "given [1s]: different for 1 s, 0 answers: port 0: the content of a response"},
 		"silent":               {answer, nil, 0, 0, 3 * time.Second, "given [1s]: different for 1 s, 0 answers: port 0: only the guest has sent something"},
-		"deaf":                 {answer, answer, 0, time.Hour, 3 * time.Second, "given []: incomplete for 1 s, 0 answers: card 0 of the fork has not taken a frame for 10s"},
+		"deaf":                 {answer, answer, 0, time.Hour, 3 * time.Second, "given []: incomplete for 1 s, 0 answers: NIC 0 of the fork has not taken a frame for 10s"},
 		"frames are lost":      {answer, answer, 0, 0, time.Minute, "given [1s 2s]: incomplete for 4 s, 1 answers: lost"},
 		"nothing to send":      {answer, answer, 0, 0, time.Second, "given []: incomplete for 1 s, 0 answers: the guest has sent no responses meanwhile"},
 		"late with its ARP":    {arp, arp, 100 * time.Millisecond, 2 * time.Second, time.Minute, "given [2s 2.1s]: incomplete for 4 s, 0 answers: lost"},

@@ -102,7 +102,7 @@ func grantMarkerAccess(cfg ipc.ProcessConfig, user int) error {
 		}
 		entries, err := os.ReadDir(dir)
 		if err != nil {
-			return fmt.Errorf("look for marks: %w", err)
+			return fmt.Errorf("look for disk markers: %w", err)
 		}
 		for _, e := range entries {
 			// Include temporary markers that a crash has left behind.
@@ -110,7 +110,7 @@ func grantMarkerAccess(cfg ipc.ProcessConfig, user int) error {
 				continue
 			}
 			if err := os.Lchown(filepath.Join(dir, e.Name()), user, user); err != nil {
-				return fmt.Errorf("change the owner of a mark: %w", err)
+				return fmt.Errorf("change the owner of a disk marker: %w", err)
 			}
 		}
 	}

@@ -60,7 +60,7 @@ func (s *sentry) run(ready chan<- error) {
 		err = setKillPolicy(unix.PR_MCE_KILL_EARLY)
 	}
 	if err != nil {
-		err = fmt.Errorf("hear of damaged memory: %w", err)
+		err = fmt.Errorf("subscribe to memory errors: %w", err)
 	}
 	ready <- err
 	if err != nil {

@@ -171,7 +171,7 @@ func (a Refuse) String() string      { return fmt.Sprintf("refuse (%s)", a.Why) 
 func (a Fetch) String() string {
 	return fmt.Sprintf("fetch page=%d epoch=%d stream=%d", a.Page, a.Epoch, a.Stream)
 }
-func (a Repair) String() string { return fmt.Sprintf("mend page=%d", a.Page) }
+func (a Repair) String() string { return fmt.Sprintf("repair page=%d", a.Page) }
 func (GiveUp) String() string   { return "give up damaged pages" }
 func (a FetchBlocks) String() string {
 	return fmt.Sprintf("fetch blocks read=%d epoch=%d stream=%d", a.Read, a.Epoch, a.Stream)
