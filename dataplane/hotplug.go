@@ -122,8 +122,8 @@ func (p *process) updateDiskCount() {
 	s.mu.Unlock()
 }
 
-// admit rejects an epoch in which the guest sees a device that this replica lacks. It is called for every complete
-// epoch.
+// admit rejects an epoch in which the guest sees a device that this replica lacks, and otherwise prepares the devices
+// for it. It is called for every complete epoch.
 func (p *process) admit(state []byte) error {
 	s, visible := &p.hotplug, vmm.VisibleSlots(state)
 	if missing := visible &^ s.slots.Load(); missing != 0 {
@@ -133,6 +133,7 @@ func (p *process) admit(state []byte) error {
 	if s.prevVisible.Store(previous); visible != previous {
 		p.updateDiskCount() // the primary's log may be ahead of this host's
 	}
+	p.machine.PrepareTaps(state)
 	return nil
 }
 

@@ -41,7 +41,13 @@ type linkConn struct {
 	owner *linkSockets
 	link  int
 	cut   atomic.Bool // never reset, because the discarded writes are lost
+	// closeDuplicate closes a duplicate of the descriptor that is at least aboveTaps.
+	closeDuplicate func()
 }
+
+// aboveTaps is higher than the descriptors of taps. The kernel releases the files of a dead process from the highest
+// descriptor down, and a tap waits for the RTNL lock. That must not delay the reset which shows the peer the failure.
+const aboveTaps = 1024
 
 // Write implements net.Conn.
 func (w *linkConn) Write(b []byte) (int, error) {
@@ -56,6 +62,7 @@ func (w *linkConn) Close() error {
 	w.owner.mu.Lock()
 	delete(w.owner.open, w)
 	w.owner.mu.Unlock()
+	w.closeDuplicate()
 	return w.TCPConn.Close()
 }
 
@@ -69,7 +76,7 @@ func (ls *linkSockets) register(c net.Conn, link int) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &linkConn{Direct: direct, owner: ls, link: link}
+	w := &linkConn{Direct: direct, owner: ls, link: link, closeDuplicate: func() {}}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if ls.open == nil {
@@ -82,6 +89,13 @@ func (ls *linkSockets) register(c net.Conn, link int) (net.Conn, error) {
 			return nil, err
 		}
 	}
+	_ = socket.Do(tcp, func(fd int) error { // without the duplicate, the silence timeout still applies
+		high, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, aboveTaps)
+		if err == nil {
+			w.closeDuplicate = sync.OnceFunc(func() { unix.Close(high) })
+		}
+		return err
+	})
 	return w, nil
 }
 

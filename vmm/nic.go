@@ -23,6 +23,7 @@ type netDevice interface {
 	SetFed(on bool)
 	Feed(frame []byte)
 	Unread() [][]byte
+	Expect(state []byte)
 
 	Emit(frame []byte) error
 	MAC() net.HardwareAddr
@@ -51,6 +52,14 @@ func (m *Machine) newNet(host *pci.Host, c NetConfig) (n netDevice, err error) {
 	d.nets.add(n)
 	d.observe(i, n)
 	return n, nil
+}
+
+// PrepareTaps configures the taps in the background for a state that may be loaded, so that Start does not wait for
+// the kernel. It is fast and takes no lock. It must not be called while the machine runs outside a branch.
+func (m *Machine) PrepareTaps(state []byte) {
+	for _, n := range m.devices.nets.all() {
+		n.Expect(state)
+	}
 }
 
 // slotNumbers returns the ACPI slot numbers of the NICs without a hot-plug slot, which occupy the first PCI slots.

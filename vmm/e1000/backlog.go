@@ -2,7 +2,6 @@ package e1000
 
 import (
 	"bytes"
-	"errors"
 
 	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/platform"
@@ -11,7 +10,6 @@ import (
 // backlog holds received frames until the guest can take them. While it has any, later ones wait in the tap. It is not
 // in checkpoints.
 type backlog struct {
-	tap       netio.Tap
 	poll      platform.Registration
 	onReceive func(frame []byte)
 	frames    []waitingFrame
@@ -93,12 +91,18 @@ func (n *NIC) Park() {
 	n.updatePolling()
 }
 
-// restartTap drops stale frames, and has the kernel segment and checksum the next ones.
+// tapSettings have the kernel segment and checksum received frames.
+var tapSettings = netio.TapSettings{Queues: 1}
+
+// Expect prepares the tap, whose settings are the same for every state.
+func (n *NIC) Expect([]byte) { n.PrepareTap(tapSettings) }
+
+// restartTap configures the tap, and drops stale frames.
 func (n *NIC) restartTap() error {
 	if n.dropBacklog(); n.fed {
 		return nil
 	}
-	err := errors.Join(n.tap.SetOffloads(0), n.tap.SetQueues(1))
+	err := n.ConfigureTap(tapSettings)
 	n.DrainTap(0)
 	return err
 }

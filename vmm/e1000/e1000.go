@@ -65,7 +65,7 @@ func New(p platform.Platform, h *pci.Host, c netio.Config) (*NIC, error) {
 	if err := n.Open(c); err != nil {
 		return nil, err
 	}
-	n.tap, n.permanent, n.linkUp, n.regs = c.Tap, [6]byte(c.MAC), true, make([]uint32, len(registerTable))
+	n.permanent, n.linkUp, n.regs = [6]byte(c.MAC), true, make([]uint32, len(registerTable))
 	n.fn = pci.NewFunction(pci.Config{Vendor: vendorID, Device: deviceID, SubsystemVendor: vendorID, Class: 0x020000, Interrupt: true})
 	n.fn.OnMaster(func(bool) { n.serve() })
 	n.powerOn()

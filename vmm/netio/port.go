@@ -69,6 +69,7 @@ type Config struct {
 type Port struct {
 	index    int
 	queues   []tapQueue
+	config   tapConfig
 	attached atomic.Int32  // number of attached tap queues
 	mac      atomic.Uint64 // first byte in the lowest bits
 	rx       []byte        // guarded by the device lock
@@ -107,7 +108,8 @@ func (n *Port) Open(c Config) (err error) {
 	n.SetMAC([6]byte(c.MAC))
 	n.SetSwitchControl(c.SwitchControl)
 	n.SetVLAN(c.VLAN)
-	n.UseQueues(1)
+	n.config.tap = c.Tap
+	n.attached.Store(1)
 	for i, f := range files {
 		q := &n.queues[i]
 		if q.file, err = f.SyscallConn(); err == nil {
@@ -122,9 +124,6 @@ func (n *Port) Open(c Config) (err error) {
 
 // FD returns the descriptor of one of the tap's queues.
 func (n *Port) FD(queue int) int { return n.queues[queue].fd }
-
-// UseQueues records, for Emit, how many of the tap's queues are attached.
-func (n *Port) UseQueues(count int) { n.attached.Store(int32(count)) }
 
 // Transmit passes a guest frame with its normalized header to out, unless the switch control filter drops it. The
 // caller holds the device lock.

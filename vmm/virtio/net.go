@@ -61,7 +61,6 @@ type Net struct {
 	device
 	netio.Port
 	index       int
-	tap         netio.Tap
 	permanent   [6]byte // the configured MAC address
 	mtu         int
 	carrier     bool // set by SetLink
@@ -106,7 +105,7 @@ type used struct {
 
 // NewNet creates a NIC and attaches it to the bus. It starts suspended. The caller holds the device lock.
 func NewNet(p platform.Platform, h *pci.Host, c netio.Config) (*Net, error) {
-	n := &Net{index: c.Index, tap: c.Tap, mtu: c.MTU, carrier: true, linkUp: true, activePairs: 1, tx: make([]byte, platform.MaxFrameBytes)}
+	n := &Net{index: c.Index, mtu: c.MTU, carrier: true, linkUp: true, activePairs: 1, tx: make([]byte, platform.MaxFrameBytes)}
 	if err := n.Open(c); err != nil {
 		return nil, err
 	}
@@ -204,16 +203,12 @@ func (n *Net) start() {
 
 // configureTap applies the driver's offloads and queue count to the tap.
 func (n *Net) configureTap() error {
+	s := netio.TapSettings{Offloads: tapOffloads(n.offloads), Queues: n.activePairs}
 	if n.fed {
-		return nil
-	}
-	if err := n.tap.SetOffloads(tapOffloads(n.offloads)); err != nil {
+		n.PrepareTap(s)
+	} else if err := n.ConfigureTap(s); err != nil {
 		return fmt.Errorf("NIC %d: %w", n.index, err)
 	}
-	if err := n.tap.SetQueues(n.activePairs); err != nil {
-		return fmt.Errorf("NIC %d: %w", n.index, err)
-	}
-	n.UseQueues(n.activePairs)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
@@ -109,6 +110,15 @@ func TestControl(t *testing.T) {
 	if to.tap.Queues != 2 || to.tap.Offloads != tap.Checksum|tap.TSO4 || !bytes.Equal(to.net.MAC(), r.net.MAC()) {
 		t.Errorf("on the other host: offloads %#x, %d queues, address %v", to.tap.Offloads, to.tap.Queues, to.net.MAC())
 	}
+	// A replica prepares its tap from the checkpoints, so that a failover has nothing to change.
+	synctest.Test(t, func(t *testing.T) {
+		replica := newRigWith(t, 1, taptest.New(t, 3), netio.Config{})
+		replica.net.Expect([]byte("no state"))
+		replica.net.Expect(platform.AppendState(nil, r.devices()))
+		if synctest.Wait(); replica.tap.Queues != 2 || replica.tap.Offloads != tap.Checksum|tap.TSO4 {
+			t.Errorf("on a replica: offloads %#x, %d queues", replica.tap.Offloads, replica.tap.Queues)
+		}
+	})
 	d.Write(0x14, 1, 0)
 	if !bytes.Equal(r.net.MAC(), testMAC) || r.net.activePairs != 1 {
 		t.Errorf("after a reset: address %v, %d pairs", r.net.MAC(), r.net.activePairs)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"net"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
+	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
@@ -31,6 +33,18 @@ func (n *Net) save(b []byte) []byte {
 	b = codec.AppendBool(b, n.announce)
 	b = binary.LittleEndian.AppendUint16(b, uint16(n.activePairs))
 	return binary.LittleEndian.AppendUint64(b, n.offloads)
+}
+
+// Expect prepares the tap for the NIC's section of a machine state, which ends with what save appends. It needs no
+// lock, and ignores a malformed state.
+func (n *Net) Expect(state []byte) {
+	const tail = 2 + 8
+	if b := platform.Section(state, n.StateID()); len(b) >= tail {
+		r := codec.NewReader(b[len(b)-tail:])
+		if pairs, offloads := int(r.U16()), r.U64(); pairs >= 1 && pairs <= len(n.pairs) {
+			n.PrepareTap(netio.TapSettings{Offloads: tapOffloads(offloadsOf(offloads)), Queues: pairs})
+		}
+	}
 }
 
 func (n *Net) load(r *codec.Reader, _ []queue) (apply func()) {
