@@ -39,6 +39,7 @@ type Image struct {
 	lost                       []uint32 // unusable memory pages
 	disksOnly                  bool     // the epoch had only disk writes
 	resendBytes, receivedBytes int
+	forwarded                  forwardLog
 	// incompleteUntil is the latest epoch for which Received may be incomplete.
 	incompleteUntil raftstate.Epoch
 }
@@ -74,16 +75,18 @@ func (i *Image) AddResend(frames []checkpoint.Frame) {
 }
 
 // addReceived keeps inbound frames for replay after a failover. Frames over the limit are dropped, as on any network.
-func (i *Image) addReceived(frames []checkpoint.Frame) {
+func (i *Image) addReceived(frames []checkpoint.Frame, now time.Duration) {
 	for _, f := range frames {
 		switch {
 		case f.Epoch <= i.Epoch:
 		case i.receivedBytes+len(f.Data) > resendBytes:
 			i.markIncomplete()
+			continue
 		default:
 			i.Received = append(i.Received, f)
 			i.receivedBytes += len(f.Data)
 		}
+		i.forwarded.add(f, now)
 	}
 }
 

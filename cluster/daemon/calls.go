@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/keyring"
 	"github.com/pollux-ha/pollux/cluster/events/cosign"
 	"github.com/pollux-ha/pollux/cluster/events/history"
+	"github.com/pollux-ha/pollux/cluster/failover/netreplay"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
 	"github.com/pollux-ha/pollux/cluster/guests/volumes"
 	"github.com/pollux-ha/pollux/cluster/health/monitor"
@@ -60,6 +61,7 @@ func (d *Daemon) calls() []call {
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return inventory.Read() }},
 		{"gauge", hostsOnly, d.preflight.Listen}, // measures a replication link; a witness has none
 		{monitor.FramesCall, hostsOnly, d.monitor.AnswerFrames},
+		{netreplay.Call, hostsOnly, d.supervisors.AnswerFrames},
 		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
 		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
 		{diskusage.Call, everyMember, d.answerStorage},

@@ -38,7 +38,7 @@ var asked = map[string]string{
 	"clock": "host witness",
 	"gauge": "host", // to measure a replication link
 
-	"test-frames": "host",
+	"test-frames": "host", "missed-frames": "host",
 	"key-status":  "host witness",
 	"key-secrets": "host", // a witness holds no encryption keys
 

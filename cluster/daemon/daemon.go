@@ -189,6 +189,9 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 		LinkWorks:    func() bool { return !d.up.Load() || d.gossip.LinkWorks() },
 		ImagePath:    func(name string) (string, error) { return d.guests.Library.Path(name) },
 		DiskReplaced: func(guest string) bool { return d.up.Load() && d.guests.Storage.Replaced(guest) },
+		Ask: func(ctx context.Context, member, call string, in, out any) error {
+			return d.peers.Ask(ctx, member, call, in, out)
+		},
 	})
 	if err := d.open(cpu); err != nil {
 		d.cancel()

@@ -19,10 +19,6 @@ import (
 const injectorPrefix = uplink.ProbePrefix + "replay"
 
 const (
-	// Frames are injected in bursts, so that the queue of the guest's tap does not overflow.
-	burstFrames   = 64
-	burstInterval = time.Millisecond
-
 	// retryAfter keeps a kernel without the tc modules from getting a new tap every second.
 	retryAfter = 10 * time.Minute
 
@@ -39,8 +35,9 @@ type injector struct {
 	failedAt time.Time
 }
 
-// open creates the tap, unless it is among the links and up.
-func (j *injector) open(links []netlink.Link) error {
+// open creates the tap, unless it is among the links and up. Injecting into another interface than target, which may be
+// 0, changes the filter and so waits for the RTNL lock.
+func (j *injector) open(links []netlink.Link, target int) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.tap != nil && slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Index == j.tap.Index && l.Attrs().Flags&net.FlagUp != 0 }) {
@@ -50,7 +47,7 @@ func (j *injector) open(links []netlink.Link) error {
 		return j.failure
 	}
 	j.release()
-	if err := j.create(); err != nil {
+	if err := j.create(target); err != nil {
 		j.release()
 		j.failure, j.failedAt = fmt.Errorf("create the replay tap, which needs the kernel modules sch_ingress, cls_u32 and act_mirred: %w", err), time.Now()
 		return j.failure
@@ -58,7 +55,7 @@ func (j *injector) open(links []netlink.Link) error {
 	return nil
 }
 
-func (j *injector) create() error {
+func (j *injector) create(target int) error {
 	tap := &netlink.Tuntap{
 		LinkAttrs: netlink.LinkAttrs{Name: injectorPrefix + "%d"},
 		Mode:      netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR, Queues: 1, NonPersist: true,
@@ -70,8 +67,8 @@ func (j *injector) create() error {
 	const noAddress = 1                               // IN6_ADDR_GEN_MODE_NONE
 	_ = netlink.LinkSetIP6AddrGenMode(tap, noAddress) // fails without IPv6
 	ingress := &netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: tap.Index, Parent: netlink.HANDLE_INGRESS, Handle: ingressHandle}}
-	// No frame takes this redirection. It loads the modules before a failover needs them.
-	return cmp.Or(netlink.QdiscAdd(ingress), j.redirect(tap.Index), netlink.LinkSetUp(tap))
+	// Without a target, no frame takes this redirection. It loads the modules before a failover needs them.
+	return cmp.Or(netlink.QdiscAdd(ingress), j.redirect(cmp.Or(target, tap.Index)), netlink.LinkSetUp(tap))
 }
 
 func (j *injector) redirect(target int) error {
@@ -95,17 +92,7 @@ func (j *injector) redirect(target int) error {
 }
 
 // inject makes an interface receive frames. A frame that the kernel rejects does not stop the others.
-func (j *injector) inject(target int, frames []frame) (err error) {
-	for {
-		n := min(len(frames), burstFrames)
-		if err, frames = cmp.Or(err, j.burst(target, frames[:n])), frames[n:]; len(frames) == 0 {
-			return err
-		}
-		time.Sleep(burstInterval)
-	}
-}
-
-func (j *injector) burst(target int, frames []frame) (err error) {
+func (j *injector) inject(target int, frames [][]byte) (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.tap == nil {
@@ -115,7 +102,7 @@ func (j *injector) burst(target int, frames []frame) (err error) {
 		return fmt.Errorf("redirect %s: %w", j.tap.Name, err)
 	}
 	for _, f := range frames {
-		_, failed := j.tap.Fds[0].Write(f.data)
+		_, failed := j.tap.Fds[0].Write(f)
 		err = cmp.Or(err, failed)
 	}
 	return err

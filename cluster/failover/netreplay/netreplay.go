@@ -1,68 +1,88 @@
-// Package netreplay saves the frames that reach a replica's host during a failover, and delivers them when the guest
-// runs there.
+// Package netreplay saves the frames that a guest misses in a failover or switchover, and delivers them when it runs on
+// its new host. They are only input, so nothing here affects which host may send.
 //
-// A switch floods a guest's frames once the primary's port is down. The replica's bridge drops them, because it has
-// learned the guest's address on its uplink. So a packet socket on each bridge port keeps copies. After the failover
-// they are received on the same port again, where tc, netfilter and the bridge treat them like any other frame. The
-// bridge and its ports are not reconfigured, and nothing outlives the daemon.
+// While the previous primary's host is up, the switches send the frames there until they have learned the new port. A
+// packet socket on each tap of a protected guest keeps the newest ones, whatever becomes of the guest's process. The
+// new primary's host fetches those that were not forwarded on the stream, and queues them in its own tap (peer.go).
+//
+// Once the primary's port is down, a switch floods them. The replica's bridge drops them, because it has learned the
+// guest's address on its uplink. So a packet socket on each bridge port keeps copies. After the failover they are
+// received on the same port again, where tc, netfilter and the bridge treat them like any other frame (replay.go).
+//
+// The bridge and its ports are not reconfigured, and nothing outlives the daemon. Everything that takes the kernel's
+// RTNL lock is prepared beforehand, except for replaying what other guests on this host have sent.
 package netreplay
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"iter"
-	"maps"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/taps"
-	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/fencing/uplink"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// refreshInterval is how often the bridges are checked for new ports.
-const refreshInterval = time.Second
+const (
+	// refreshInterval is how often the bridges are checked for new ports.
+	refreshInterval = time.Second
+	// decisionTime is how old, besides the time to detect a failure, the frames that a failover needs may be when this
+	// host learns of it.
+	decisionTime = 300 * time.Millisecond
+)
 
 type address [6]byte
 
+func (a address) isGroup() bool { return a[0]&1 != 0 }
+
+// nic is a guest's NIC. It is zero if its cable is pulled.
 type nic struct {
 	tap, bridge string
 	mac         address
 }
 
-// guest is a guest whose frames are captured.
-type guest struct {
-	nics      []nic
-	seen      time.Duration // when its replica was last here
-	replaying bool
+// wanted is a NIC with the places where its frames are captured.
+type wanted struct {
+	nic
+	captureTap, capturePorts bool
 }
 
-// Buffer captures frames for all replicas of a host.
+// guest is a guest that runs or is replicated here, or was until recently.
+type guest struct {
+	nics []nic
+	peer string // its other host when it was last protected
+	// Its taps and bridge ports are captured until these times, which extend past a failover.
+	tapsUntil, portsUntil time.Duration
+	replayed              raftstate.Term // the primary term of the last Replay
+}
+
+// Buffer captures frames for all guests of a host.
 type Buffer struct {
-	cfg      *config.Config
-	log      *zap.Logger
-	wake     chan struct{}
-	injector injector
-	workers  sync.WaitGroup
+	cfg     *config.Config
+	log     *zap.Logger
+	ask     AskFunc
+	wake    chan struct{}
+	shared  injector // for the ports of guests
+	fdb     fdb
+	workers sync.WaitGroup
 
 	mu     sync.Mutex // never held during a system call
-	guests map[string]*guest
-	ports  map[portID]*port // replaced, never modified
+	guests map[string]guest
+	// primaryTaps names the taps of the guests that run here. It is replaced, never modified.
+	primaryTaps map[string]bool
+	captures
 }
 
 // New returns a Buffer that captures nothing until Run.
-func New(cfg *config.Config, log *zap.Logger) *Buffer {
-	return &Buffer{cfg: cfg, log: log, wake: make(chan struct{}, 1)}
+func New(cfg *config.Config, log *zap.Logger, ask AskFunc) *Buffer {
+	return &Buffer{cfg: cfg, log: log, ask: ask, wake: make(chan struct{}, 1)}
 }
 
 // Refresh notifies Run that an assignment has changed. It does not block.
@@ -76,10 +96,11 @@ func (b *Buffer) Refresh() {
 // Run follows the assignments of this host's guests until ctx ends.
 func (b *Buffer) Run(ctx context.Context, guestsOf func(host string) iter.Seq[*raftstate.Assignment]) {
 	defer b.close()
-	var captured []nic
+	b.workers.Go(func() { b.trimTaps(ctx) })
+	var captured []wanted
 	var due <-chan time.Time
 	for logged := ""; ctx.Err() == nil; {
-		// A promotion changes no NIC, so it does not compete with the failover for the kernel's locks.
+		// A promotion changes nothing here, so it does not compete with the failover for the CPU.
 		if nics := b.follow(guestsOf(b.cfg.Name), fencing.Boot()); !slices.Equal(nics, captured) || due == nil {
 			if err := b.capture(nics); err != nil && err.Error() != logged {
 				logged = err.Error()
@@ -98,6 +119,27 @@ func (b *Buffer) Run(ctx context.Context, guestsOf func(host string) iter.Seq[*r
 	}
 }
 
+// trimTaps keeps the taps' sockets from filling up, until ctx ends.
+func (b *Buffer) trimTaps(ctx context.Context) {
+	for interval := trimInterval; throttle.Sleep(ctx, interval); {
+		b.mu.Lock()
+		sockets, primary := b.tapSockets, b.primaryTaps
+		b.mu.Unlock()
+		if interval = trimInterval; len(sockets) == 0 {
+			interval = refreshInterval
+		}
+		for tap, s := range sockets {
+			age := maxAge
+			if primary[tap] { // a failover reads all frames, so keep only those that it may need
+				age = min(age, 2*b.cfg.Timeouts.Silence.D()+decisionTime)
+			}
+			if s.trim(age) {
+				interval = readInterval
+			}
+		}
+	}
+}
+
 func (b *Buffer) close() {
 	b.mu.Lock()
 	b.guests = nil
@@ -106,114 +148,39 @@ func (b *Buffer) close() {
 	b.workers.Wait()
 }
 
-// follow updates the guests, and returns their NICs. A promoted replica stays until its frames are replayed or too old.
-func (b *Buffer) follow(assignments iter.Seq[*raftstate.Assignment], now time.Duration) (nics []nic) {
+// follow updates the guests, and returns their NICs. After a failover a guest stays until its frames are too old.
+func (b *Buffer) follow(assignments iter.Seq[*raftstate.Assignment], now time.Duration) (nics []wanted) {
 	all := slices.Collect(assignments)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	next := map[string]*guest{}
+	next, primaryTaps := map[string]guest{}, map[string]bool{}
 	for _, a := range all {
 		g := b.guests[a.Guest]
-		if a.ReportedMode() == raftstate.Protected && a.Replica.Host == b.cfg.Name {
-			g = &guest{seen: now}
-			for i, n := range a.Spec.Nets {
-				if mac, err := net.ParseMAC(n.MAC); err == nil && !n.Pulled {
-					g.nics = append(g.nics, nic{taps.Name(a.Guest, i), b.cfg.Bridge(n.Bridge), address(mac)})
-				}
+		primary, replica := a.Primary.Host == b.cfg.Name, a.Replica.Host == b.cfg.Name
+		switch {
+		case a.Mode == raftstate.Protected && primary: // also if mirrored, because a switchover can follow at once
+			g.peer, g.tapsUntil = a.Replica.Host, now+maxAge
+		case a.Mode == raftstate.Protected && replica:
+			g.peer, g.tapsUntil, g.portsUntil = a.Primary.Host, now+maxAge, 0
+			if a.FaultTolerant() {
+				g.portsUntil = now + maxAge
 			}
-		} else if g == nil || !a.Runs() || a.Primary.Host != b.cfg.Name || now-g.seen > maxAge {
+		case a.Runs() && primary: // its tap is held from the start, because that loses frames later
+		case a.Runs() && now < g.tapsUntil:
+			g.portsUntil = 0
+		default:
 			continue
 		}
-		next[a.Guest], nics = g, append(nics, g.nics...)
+		g.nics = make([]nic, len(a.Spec.Nets))
+		for i, n := range a.Spec.Nets {
+			if mac, err := net.ParseMAC(n.MAC); err == nil && !n.Pulled {
+				g.nics[i] = nic{taps.Name(a.Guest, i), b.cfg.Bridge(n.Bridge), address(mac)}
+				primaryTaps[g.nics[i].tap] = primary
+				nics = append(nics, wanted{g.nics[i], now < g.tapsUntil, now < g.portsUntil})
+			}
+		}
+		next[a.Guest] = g
 	}
-	b.guests = next
+	b.guests, b.primaryTaps = next, primaryTaps
 	return nics
-}
-
-// capture opens the ports of these NICs' bridges, and closes all others.
-func (b *Buffer) capture(nics []nic) (err error) {
-	var links []netlink.Link
-	if len(nics) == 0 {
-		b.injector.close()
-	} else if links, err = uplink.Links(); err != nil {
-		return err
-	} else if err = b.injector.open(links); err != nil {
-		links = nil
-	}
-	macs := map[int][]address{} // by bridge
-	for _, l := range links {
-		for _, n := range nics {
-			if a := l.Attrs(); a.Name == n.bridge {
-				macs[a.Index] = append(macs[a.Index], n.mac)
-			}
-		}
-	}
-	old, next := b.ports, map[portID]*port{}
-	for _, l := range links {
-		id := portID{l.Attrs().Index, l.Attrs().MasterIndex}
-		if len(macs[id.bridge]) == 0 || !replayable(l) {
-			continue
-		}
-		var failed error
-		p := old[id]
-		if p != nil {
-			p.expire(fencing.Boot())
-			failed = p.setFilter(macs[id.bridge])
-		} else if p, failed = openPort(id.index, macs[id.bridge]); failed == nil {
-			b.workers.Go(p.run)
-		}
-		if failed != nil {
-			err = errors.Join(err, fmt.Errorf("capture frames on %s: %w", l.Attrs().Name, failed))
-			continue
-		}
-		next[id] = p
-	}
-	b.mu.Lock()
-	b.ports = next
-	b.mu.Unlock()
-	for id, p := range old {
-		if next[id] == nil {
-			b.workers.Go(func() { p.file.Close() }) // each waits for an RCU grace period
-		}
-	}
-	return err
-}
-
-// replayable excludes the daemon's own probes, and tunnels whose metadata selects the VLAN: a copy lacks it.
-func replayable(l netlink.Link) bool {
-	switch l := l.(type) {
-	case *netlink.Vxlan:
-		return !l.FlowBased
-	case *netlink.Geneve:
-		return !l.FlowBased
-	case *netlink.Gretap:
-		return !l.FlowBased
-	}
-	return !strings.HasPrefix(l.Attrs().Name, uplink.ProbePrefix)
-}
-
-// Replay delivers the frames of a gap to a guest that now runs here, at most once. It does not block.
-func (b *Buffer) Replay(ctx context.Context, name string, gap ipc.Gap) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	g, ports := b.guests[name], b.ports
-	if g == nil || g.replaying {
-		return
-	}
-	g.replaying = true
-	b.workers.Go(func() {
-		var nics sync.WaitGroup
-		for _, n := range g.nics {
-			nics.Go(func() {
-				if frames, err := b.replay(ctx, n, ports, gap); frames > 0 || err != nil {
-					b.log.Info("replayed frames from the failover", zap.String("guest", name), zap.String("bridge", n.bridge), zap.Int("frames", frames), zap.Error(err))
-				}
-			})
-		}
-		nics.Wait()
-		b.mu.Lock()
-		maps.DeleteFunc(b.guests, func(_ string, other *guest) bool { return other == g }) // unless it is a replica again
-		b.mu.Unlock()
-		b.Refresh()
-	})
 }

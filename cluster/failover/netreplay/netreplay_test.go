@@ -24,6 +24,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/fencing/uplink"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
@@ -57,16 +58,21 @@ type host struct {
 	assignment           raftstate.Assignment
 	uplink, other, guest *os.File
 	gap                  ipc.Gap
+	ask                  AskFunc
 }
 
 func newHost(t *testing.T) *host {
-	h := &host{T: t, buffer: New(&config.Config{Name: "b"}, zaptest.NewLogger(t))}
+	h := &host{T: t}
+	h.ask = func(context.Context, string, string, any, any) error { return errors.New("the other host is down") }
+	h.buffer = New(&config.Config{Name: "b"}, zaptest.NewLogger(t), func(ctx context.Context, member, call string, in, out any) error {
+		return h.ask(ctx, member, call, in, out)
+	})
 	h.assignment = raftstate.Assignment{Guest: "g", Mode: raftstate.Protected, Primary: raftstate.ProcessID{Host: "a"}, Replica: raftstate.ProcessID{Host: "b"}}
 	h.assignment.Spec.Nets = []raftstate.NetSpec{{Bridge: "br0", MAC: net.HardwareAddr(guestMAC[:]).String()}}
 	uplinktest.Bridge(t, "br0")
 	h.uplink, h.other, h.guest = h.addPort("uplink"), h.addPort("other"), h.addPort(taps.Name("g", 0))
 	t.Cleanup(h.buffer.close)
-	if err := h.buffer.injector.open(nil); errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
+	if err := h.buffer.shared.open(nil, 0); errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
 		t.Skipf("needs a kernel with tc: %v", err)
 	}
 	h.refresh()
@@ -93,6 +99,9 @@ func (h *host) addPort(name string) *os.File {
 		LinkAttrs: netlink.LinkAttrs{Name: name},
 		Mode:      netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR, Queues: 1, NonPersist: true,
 	}
+	if name == "other" || strings.HasPrefix(name, "px") { // a guest's
+		tap.Flags |= netlink.TUNTAP_MULTI_QUEUE
+	}
 	uplinktest.Must(h.T, netlink.LinkAdd(tap))
 	h.Cleanup(func() { tap.Fds[0].Close() })
 	uplinktest.Must(h.T, netlink.LinkSetUp(tap))
@@ -104,8 +113,10 @@ func (h *host) guestsOf(string) iter.Seq[*raftstate.Assignment] {
 	return slices.Values([]*raftstate.Assignment{&h.assignment})
 }
 
-func (h *host) refresh() {
-	uplinktest.Must(h.T, h.buffer.capture(h.buffer.follow(h.guestsOf("b"), fencing.Boot())))
+func (h *host) refresh() { h.refreshAfter(0) }
+
+func (h *host) refreshAfter(d time.Duration) {
+	uplinktest.Must(h.T, h.buffer.capture(h.buffer.follow(h.guestsOf("b"), fencing.Boot()+d)))
 }
 
 func (h *host) do(command string) { uplinktest.Run(h.T, strings.Fields(command)...) }
@@ -129,13 +140,16 @@ func (h *host) await(what string, done func() bool) {
 // failOver promotes the replica, which sends these frames and its announcement, and waits for the replay.
 func (h *host) failOver(frames ...[]byte) {
 	h.assignment.Mode, h.assignment.Primary, h.assignment.Replica = raftstate.Solo, h.assignment.Replica, raftstate.ProcessID{}
+	h.assignment.PrimaryTerm++
 	h.refresh()
 	h.gap.To = fencing.Boot()
 	h.received(h.guest) // the data plane empties its tap
-	h.buffer.Replay(h.Context(), "g", h.gap)
-	h.buffer.Replay(h.Context(), "g", h.gap)
+	h.buffer.Replay(h.Context(), &h.assignment, h.gap)
+	h.buffer.Replay(h.Context(), &h.assignment, h.gap)
 	h.send(h.guest, append(frames, packet(guestMAC, broadcast, 0, ""))...)
-	h.await("the replay ended", func() bool { return len(h.buffer.follow(h.guestsOf("b"), fencing.Boot())) == 0 })
+	h.await("the replay ended", func() bool {
+		return !slices.ContainsFunc(h.buffer.follow(h.guestsOf("b"), fencing.Boot()), func(n wanted) bool { return n.capturePorts })
+	})
 }
 
 // received returns the frames for the guest that have left through a port.
@@ -157,9 +171,7 @@ func (h *host) expect(port *os.File, want ...string) {
 	h.Helper()
 	var got []string
 	h.await(fmt.Sprint(want, " arrived"), func() bool {
-		for _, f := range h.received(port) {
-			got = append(got, string(f[bytes.LastIndexByte(f, '#')+1:]))
-		}
+		got = append(got, payloads(h.received(port))...)
 		return len(got) >= len(want)
 	})
 	if slices.Sort(got); !slices.Equal(got, want) {
@@ -170,8 +182,10 @@ func (h *host) expect(port *os.File, want ...string) {
 func (h *host) capturing() bool {
 	sockets, err := os.ReadFile("/proc/net/packet")
 	uplinktest.Must(h.T, err)
-	_, missing := netlink.LinkByName(injectorPrefix + "0")
-	return bytes.Count(sockets, []byte("\n")) > 1 || missing == nil
+	links, err := uplink.Links()
+	uplinktest.Must(h.T, err)
+	return bytes.Count(sockets, []byte("\n")) > 1 ||
+		slices.ContainsFunc(links, func(l netlink.Link) bool { return strings.HasPrefix(l.Attrs().Name, injectorPrefix) })
 }
 
 func TestReplay(t *testing.T) {
@@ -189,7 +203,7 @@ func TestReplay(t *testing.T) {
 	h.expect(h.guest, "local", "remote")
 	h.expect(h.other)
 	h.expect(h.uplink)
-	h.refresh()
+	h.refreshAfter(maxAge)
 	h.await("the capture ended", func() bool { return !h.capturing() })
 }
 
@@ -336,17 +350,22 @@ func TestCaptureEnds(t *testing.T) {
 	protected := h.assignment
 	for name, change := range map[string]func(*raftstate.Assignment){
 		"stopped":   func(a *raftstate.Assignment) { a.Mode = raftstate.Stopped },
-		"mirrored":  func(a *raftstate.Assignment) { a.Mirrored = true },
+		"solo":      func(a *raftstate.Assignment) { a.Mode, a.Replica = raftstate.Solo, raftstate.ProcessID{} },
 		"moved":     func(a *raftstate.Assignment) { a.Replica.Host = "c" },
 		"unplugged": func(a *raftstate.Assignment) { a.Spec.Nets = nil },
 	} {
 		h.refresh()
 		h.await("the capture began", h.capturing)
 		change(&h.assignment)
-		h.refresh()
+		h.refreshAfter(maxAge)
 		h.await("the capture ended: "+name, func() bool { return !h.capturing() })
 		h.assignment = protected
 	}
+	h.assignment.Mirrored = true
+	if h.refresh(); len(h.buffer.ports) > 0 {
+		t.Error("the bridge's ports are captured for a mirror")
+	}
+	h.assignment = protected
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { h.buffer.Run(ctx, h.guestsOf) })

@@ -1,69 +1,106 @@
 package netreplay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
+	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/ipc"
-	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// replay injects a NIC's frames, and returns their number.
-func (b *Buffer) replay(ctx context.Context, n nic, ports map[portID]*port, gap ipc.Gap) (count int, err error) {
-	if len(ports) == 0 {
+// Frames are delivered in bursts, so that the queue of the guest's tap does not overflow.
+const (
+	burstFrames   = 64
+	burstInterval = time.Millisecond
+)
+
+// Replay delivers the frames of a gap to a guest that now runs here, at most once per primary term. It does not block.
+func (b *Buffer) Replay(ctx context.Context, a *raftstate.Assignment, gap ipc.Gap) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	name, c := a.Guest, b.captures
+	g, ok := b.guests[name]
+	if !ok || a.Primary.Host != b.cfg.Name || g.replayed == a.PrimaryTerm {
+		return
+	}
+	g.replayed = a.PrimaryTerm
+	b.guests[name] = g
+	// eachNIC logs one line for each NIC that has something to report.
+	eachNIC := func(source string, deliver func(ctx context.Context, number int, n nic) (int, error)) {
+		ctx, cancel := context.WithTimeout(ctx, maxAge)
+		defer cancel()
+		var nics sync.WaitGroup
+		for i, n := range g.nics {
+			if n.bridge == "" {
+				continue
+			}
+			nics.Go(func() {
+				if frames, err := deliver(ctx, i, n); frames > 0 || err != nil {
+					b.log.Info("replayed frames from the failover", zap.String("guest", name), zap.String("bridge", n.bridge),
+						zap.String("from", source), zap.Int("frames", frames), zap.Error(err))
+				}
+			})
+		}
+		nics.Wait()
+	}
+	b.workers.Go(func() {
+		eachNIC(g.peer, func(ctx context.Context, number int, n nic) (int, error) {
+			return b.fetch(ctx, g.peer, request{Guest: name, NIC: number}, gap, c.tapSockets[n.tap])
+		})
+	})
+	b.workers.Go(func() {
+		eachNIC(b.cfg.Name, func(ctx context.Context, _ int, n nic) (int, error) { return b.replay(ctx, c, n, gap) })
+		b.mu.Lock()
+		if now, ok := b.guests[name]; ok {
+			now.portsUntil = 0 // follow extends it if the guest's replica is here again
+			b.guests[name] = now
+		}
+		b.mu.Unlock()
+		b.Refresh()
+	})
+}
+
+// replay injects the frames that this host's bridge ports have received for a NIC, and returns their number.
+func (b *Buffer) replay(ctx context.Context, c captures, n nic, gap ipc.Gap) (count int, err error) {
+	tap, ok := c.tapPorts[n.tap]
+	if !ok || len(c.ports) == 0 {
 		return 0, nil
 	}
-	tap, err := netlink.LinkByName(n.tap)
-	if err != nil {
-		return 0, fmt.Errorf("find the tap %s: %w", n.tap, err)
+	if err := b.fdb.await(ctx, tap, n.mac); err != nil { // it follows the guest's announcement
+		return 0, fmt.Errorf("the bridge has not learned the guest's address on %s: %w", n.tap, err)
 	}
-	fdb, err := awaitLearned(ctx, tap.Attrs(), n.mac)
-	if err != nil {
-		return 0, err
-	}
-	for id, p := range ports {
-		if id.bridge != tap.Attrs().MasterIndex {
-			continue
-		}
-		frames := slices.DeleteFunc(p.take(n.mac), func(f frame) bool {
-			// The sender may have moved too, and the bridge must not learn its old port again.
-			on := fdb[f.source()]
-			return !f.missed(gap) || len(on) > 0 && !slices.Contains(on, id.index)
-		})
-		if len(frames) > 0 {
-			count, err = count+len(frames), errors.Join(err, b.injector.inject(id.index, frames))
+	// Ports with their own injector come first, because the shared one waits for the RTNL lock.
+	for _, shared := range []bool{false, true} {
+		for id, p := range c.ports {
+			if id.bridge != tap.bridge || (p.injector == &b.shared) != shared {
+				continue
+			}
+			var frames [][]byte
+			for _, f := range p.take(n.mac) {
+				// The sender may have moved too, and the bridge must not learn its old port again.
+				if on, _ := b.fdb.portsOf(station{id.bridge, f.source()}); f.missed(gap) && (len(on) == 0 || slices.Contains(on, id.index)) {
+					frames = append(frames, f.data)
+				}
+			}
+			count, err = count+len(frames), errors.Join(err, inBursts(frames, func(burst [][]byte) error { return p.injector.inject(id.index, burst) }))
 		}
 	}
 	return count, err
 }
 
-// awaitLearned waits until the bridge forwards an address to a tap, which follows the guest's announcement. It returns
-// the ports of all addresses.
-func awaitLearned(ctx context.Context, tap *netlink.LinkAttrs, mac address) (map[address][]int, error) {
-	ctx, cancel := context.WithTimeout(ctx, maxAge)
-	defer cancel()
-	for pause := time.Millisecond; ; pause += pause / 4 {
-		entries, err := netlink.NeighList(0, unix.AF_BRIDGE)
-		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-			return nil, fmt.Errorf("read the forwarding database: %w", err)
-		}
-		fdb := map[address][]int{}
-		for _, e := range entries {
-			if e.MasterIndex == tap.MasterIndex && len(e.HardwareAddr) == len(mac) {
-				fdb[address(e.HardwareAddr)] = append(fdb[address(e.HardwareAddr)], e.LinkIndex)
-			}
-		}
-		if slices.Contains(fdb[mac], tap.Index) {
-			return fdb, nil
-		}
-		if !throttle.Sleep(ctx, pause) {
-			return nil, fmt.Errorf("the bridge has not learned the guest's address on %s: %w", tap.Name, ctx.Err())
+// inBursts passes frames to send. A burst that fails does not stop the others.
+func inBursts(frames [][]byte, send func(burst [][]byte) error) (err error) {
+	for burst := range slices.Chunk(frames, burstFrames) {
+		if err = cmp.Or(err, send(burst)); len(burst) == burstFrames {
+			time.Sleep(burstInterval)
 		}
 	}
+	return err
 }

@@ -209,9 +209,8 @@ func joinVLANs(tap, bridge netlink.Link, vlans []*nl.BridgeVlanInfo) error {
 // otherwise block for a while after each start of a process.
 func (t *guestTaps) hold(tap, bridge netlink.Link, waits map[int]time.Duration) error {
 	a := tap.Attrs()
-	tun, ok := tap.(*netlink.Tuntap)
-	if !ok || tun.Flags&netlink.TUNTAP_MULTI_QUEUE == 0 {
-		return nil // a single-queue tap can't be shared with its process
+	if !taps.IsMultiQueue(tap) {
+		return nil
 	}
 	wait, known := waits[bridge.Attrs().Index]
 	if !known {

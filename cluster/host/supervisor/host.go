@@ -13,6 +13,7 @@
 package supervisor
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"os"
@@ -34,6 +35,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 	"github.com/pollux-ha/pollux/internal/throttle"
@@ -64,6 +66,8 @@ type Deps struct {
 	// DiskReplaced reports whether one of a guest's disk files was recently found to be another copy. It does not
 	// block, and may be nil.
 	DiskReplaced func(guest string) bool
+	// Ask sends a query to another member.
+	Ask netreplay.AskFunc
 }
 
 // Outlook is what this host can't derive about a guest from its own log and disks.
@@ -86,7 +90,7 @@ type Outlook struct {
 type Host struct {
 	Deps
 	processes *process.Host
-	standby   *netreplay.Buffer
+	frames    *netreplay.Buffer
 	node      atomic.Pointer[consensus.Node] // nil before Start
 	cluster   string                         // the cluster's ID
 	events    *audit.Log
@@ -108,7 +112,7 @@ type Host struct {
 
 // New returns a Host without guests.
 func New(p Deps) *Host {
-	return &Host{Deps: p, processes: process.NewHost(p.Config, p.Log), standby: netreplay.New(p.Config, p.Log), supervisors: map[string]*Supervisor{}}
+	return &Host{Deps: p, processes: process.NewHost(p.Config, p.Log), frames: netreplay.New(p.Config, p.Log, p.Ask), supervisors: map[string]*Supervisor{}}
 }
 
 // Adopt attaches to the processes of an earlier daemon. No process may be reported as exited before that.
@@ -137,7 +141,12 @@ func (h *Host) Start(node *consensus.Node, cluster string, events *audit.Log) {
 	h.node.Store(node)
 	h.Tasks.Go(func() { h.processes.RefreshCertificates(h.Tasks.Context()) })
 	h.Tasks.Go(h.findLeftovers)
-	h.Tasks.Go(func() { h.standby.Run(h.Tasks.Context(), node.GuestsOf) })
+	h.Tasks.Go(func() { h.frames.Run(h.Tasks.Context(), node.GuestsOf) })
+}
+
+// AnswerFrames handles netreplay.Call.
+func (h *Host) AnswerFrames(_ context.Context, from pki.Peer, body []byte) (any, error) {
+	return h.frames.Answer(from.Name, body)
 }
 
 // guest returns a guest's assignment from this host's log. Before Start it finds none.
@@ -228,7 +237,7 @@ func (h *Host) Changed(a raftstate.Assignment, exists bool) bool {
 		}
 		k = h.Supervisor(a.Guest)
 	}
-	h.standby.Refresh()
+	h.frames.Refresh()
 	for _, p := range k.Processes() {
 		h.forward(p)
 	}

@@ -612,7 +612,9 @@ func (k *Supervisor) handleProcessEvent(e any) {
 	case process.Proposed:
 		k.forwardProposal(e.Process, e.Command)
 	case ipc.Gap:
-		k.host.standby.Replay(k.host.Tasks.Context(), k.Guest, e)
+		if a, ok := k.host.guest(k.Guest); ok {
+			k.host.frames.Replay(k.host.Tasks.Context(), &a, e)
+		}
 	case process.Ready:
 		// The loop may be blocked on a hung disk, and the process's next message may be a proposal.
 		k.host.forward(e.Process)

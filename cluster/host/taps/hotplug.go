@@ -18,17 +18,13 @@ const frameHeader = 12
 // Open creates the tap of a hot-plugged NIC and opens its queues, which the guest's confined process can't do itself.
 func Open(cfg *config.Config, a raftstate.Assignment, number int, n raftstate.NetSpec) (queues []*os.File, err error) {
 	name, pairs := Name(a.Guest, number), n.QueuePairs(a.Spec.CPUs)
-	if err := prepareTap(name, cfg.Bridge(n.Bridge), n, pairs); err != nil {
+	if err := prepareTap(name, cfg.Bridge(n.Bridge), n); err != nil {
 		return nil, err
 	}
-	link, err := netlink.LinkByName(name)
-	tap, ok := link.(*netlink.Tuntap)
-	if !ok {
-		return nil, errors.Join(fmt.Errorf("%s is not a tap", name), err)
-	}
-	flags := uint16(unix.IFF_TAP|unix.IFF_NO_PI|unix.IFF_VNET_HDR) | uint16(tap.Flags&netlink.TUNTAP_MULTI_QUEUE)
 	for range pairs {
-		f, err := openQueue(name, flags)
+		f, err := openQueue(name, func(fd int, _ *unix.Ifreq) error {
+			return unix.IoctlSetPointerInt(fd, unix.TUNSETVNETHDRSZ, frameHeader)
+		})
 		if err != nil {
 			for _, f := range queues {
 				f.Close()
@@ -38,26 +34,6 @@ func Open(cfg *config.Config, a raftstate.Assignment, number int, n raftstate.Ne
 		queues = append(queues, f)
 	}
 	return queues, nil
-}
-
-func openQueue(name string, flags uint16) (*os.File, error) {
-	request, err := unix.NewIfreq(name)
-	if err != nil {
-		return nil, err
-	}
-	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	request.SetUint16(flags)
-	if err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err == nil {
-		err = unix.IoctlSetPointerInt(fd, unix.TUNSETVNETHDRSZ, frameHeader)
-	}
-	if err != nil {
-		unix.Close(fd)
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), name), nil
 }
 
 // RemoveFrom deletes a guest's taps for the NICs from number on.

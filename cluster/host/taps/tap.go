@@ -10,16 +10,12 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net"
-	"os"
 	"strings"
-	"syscall"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
-	"github.com/pollux-ha/pollux/fencing/uplink"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
@@ -41,7 +37,7 @@ func Prepare(cfg *config.Config, a raftstate.Assignment) ([]string, error) {
 	var names []string
 	for i, n := range a.Spec.Nets {
 		name := Name(a.Guest, i)
-		if err := prepareTap(name, cfg.Bridge(n.Bridge), n, n.QueuePairs(a.Spec.CPUs)); err != nil {
+		if err := prepareTap(name, cfg.Bridge(n.Bridge), n); err != nil {
 			return nil, fmt.Errorf("NIC %d: %w", i, err)
 		}
 		names = append(names, name)
@@ -70,17 +66,12 @@ func FindBridge(bridge string, n raftstate.NetSpec) (netlink.Link, error) {
 }
 
 // prepareTap creates a tap and attaches it to its bridge.
-func prepareTap(name, bridge string, n raftstate.NetSpec, queues int) error {
+func prepareTap(name, bridge string, n raftstate.NetSpec) error {
 	br, err := FindBridge(bridge, n)
 	if err != nil {
 		return err
 	}
-	// If the spanning tree blocks new ports at first, the daemon holds a queue of the tap too (OpenIdleQueue).
-	wait, err := uplink.SpanningTree(br)
-	if err != nil {
-		return err
-	}
-	tap, err := findTap(name, queues > 1 || wait > 0)
+	tap, err := findTap(name)
 	if err != nil {
 		return err
 	}
@@ -196,13 +187,13 @@ func tapMAC(guest string) (net.HardwareAddr, error) {
 	return mac, nil
 }
 
-// findTap returns a tap, creating it if needed. It recreates one of the wrong kind (single-queue or multi-queue), which
-// an earlier version has left.
-func findTap(name string, multi bool) (netlink.Link, error) {
+// findTap returns a tap, creating it if needed. It is always multi-queue, so that the daemon can hold a queue too
+// (OpenIdleQueue). A single-queue tap that an earlier version has left is replaced.
+func findTap(name string) (netlink.Link, error) {
 	tap, err := netlink.LinkByName(name)
-	if old, ok := tap.(*netlink.Tuntap); ok && err == nil && old.Flags&netlink.TUNTAP_MULTI_QUEUE != 0 != multi {
+	if _, ok := tap.(*netlink.Tuntap); ok && !IsMultiQueue(tap) {
 		if err := netlink.LinkDel(tap); err != nil {
-			return nil, fmt.Errorf("remove the tap %s, which has the wrong number of queues: %w", name, err)
+			return nil, fmt.Errorf("remove the tap %s, which has a single queue: %w", name, err)
 		}
 		tap, err = netlink.LinkByName(name)
 	}
@@ -210,11 +201,8 @@ func findTap(name string, multi bool) (netlink.Link, error) {
 		t := &netlink.Tuntap{
 			LinkAttrs: netlink.LinkAttrs{Name: name},
 			Mode:      netlink.TUNTAP_MODE_TAP,
-			Flags:     netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_ONE_QUEUE,
-		}
-		if multi { // the process that opens it chooses the number
-			t.Flags = netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_MULTI_QUEUE
-			t.Queues = 1
+			Flags:     netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_MULTI_QUEUE,
+			Queues:    1, // the process that opens it chooses the number
 		}
 		if err := netlink.LinkAdd(t); err != nil {
 			return nil, fmt.Errorf("create the tap %s: %w", name, err)
@@ -228,37 +216,6 @@ func findTap(name string, multi bool) (netlink.Link, error) {
 		return nil, fmt.Errorf("look for the tap %s: %w", name, err)
 	}
 	return tap, nil
-}
-
-// OpenIdleQueue opens a detached queue of a tap, which receives no frames. While it is open the tap has a carrier, and
-// its port forwards.
-func OpenIdleQueue(name string, index int) (*os.File, error) {
-	t := &netlink.Tuntap{
-		LinkAttrs: netlink.LinkAttrs{Name: name}, Mode: netlink.TUNTAP_MODE_TAP, Queues: 1, NonPersist: true,
-		Flags: netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_MULTI_QUEUE, // the same flags as its process uses
-	}
-	if err := netlink.LinkAdd(t); err != nil {
-		return nil, err
-	}
-	queue := t.Fds[0]
-	request, err := unix.NewIfreq(name)
-	if err == nil && t.Attrs().Index != index {
-		err = errors.New("it has just been deleted") // LinkAdd recreated it, and it disappears on Close
-	}
-	if err == nil {
-		request.SetUint16(unix.IFF_DETACH_QUEUE)
-		var raw syscall.RawConn
-		if raw, err = queue.SyscallConn(); err == nil {
-			var failed error
-			err = raw.Control(func(fd uintptr) { failed = unix.IoctlIfreq(int(fd), unix.TUNSETQUEUE, request) })
-			err = errors.Join(err, failed)
-		}
-	}
-	if err != nil {
-		queue.Close()
-		return nil, err
-	}
-	return queue, nil
 }
 
 // Remove deletes a guest's taps.

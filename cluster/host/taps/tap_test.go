@@ -45,7 +45,9 @@ func TestTaps(t *testing.T) {
 		t.Errorf("a NIC without a cable: %+v", l)
 	}
 	a.Spec.Nets[1].Pulled = false
-	// A NIC with several queues and its own MTU needs a different tap than one without.
+	// The single-queue tap of an earlier version is replaced.
+	uplinktest.Run(t, "ip", "link", "del", Name(a.Guest, 1))
+	uplinktest.Run(t, "ip", "tuntap", "add", Name(a.Guest, 1), "mode", "tap")
 	a.Spec.CPUs = 2
 	a.Spec.Nets[1].Queues, a.Spec.Nets[1].MTU = 1, 9000
 	if _, err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "MTU of 1500") || !strings.Contains(err.Error(), "ip link set br0 mtu 9000") {
@@ -55,10 +57,7 @@ func TestTaps(t *testing.T) {
 	if err != nil || netlink.LinkSetMTU(br, 9000) != nil {
 		t.Fatalf("raise the bridge's MTU: %v", err)
 	}
-	for i, want := range []struct {
-		multi bool
-		mtu   int
-	}{{true, 9000}, {false, 9000}} {
+	for i := range 2 {
 		names, err := Prepare(cfg, a)
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +66,7 @@ func TestTaps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p, ok := l.(*netlink.Tuntap); !ok || p.Flags&netlink.TUNTAP_MULTI_QUEUE != 0 != want.multi || p.MTU != want.mtu || p.NonPersist {
+		if p, ok := l.(*netlink.Tuntap); !ok || !IsMultiQueue(l) || p.MTU != 9000 || p.NonPersist {
 			t.Errorf("NIC %d: %+v", i, l)
 		}
 		p, err := tap.Open(names[i], tap.Options{Queues: a.Spec.Nets[i].QueuePairs(a.Spec.CPUs)})

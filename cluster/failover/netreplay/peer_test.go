@@ -1,0 +1,154 @@
+package netreplay
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/host/taps"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
+)
+
+func payloads(frames [][]byte) (all []string) {
+	for _, f := range frames {
+		all = append(all, string(f[bytes.LastIndexByte(f, '#')+1:]))
+	}
+	return all
+}
+
+func id(frame []byte) ipc.FrameID { return ipc.IdentifyFrame(frame[headerSize:]) }
+
+func TestMissedFrames(t *testing.T) {
+	const since, to, now = 2 * time.Second, 4 * time.Second, 5 * time.Second
+	repeated, announcement := datagram(client, "repeated"), packet(guestMAC, broadcast, 0, "")
+	q := request{Since: now - since, To: now - to, Forwarded: []ipc.FrameID{id(datagram(client, "forwarded")), id(repeated)}}
+	frames := []frame{
+		{datagram(client, "old"), since - 1},
+		{announcement, since}, // of an earlier failover
+		{tagged(datagram(client, "forwarded"), 20), since},
+		{repeated, since}, {repeated, since},
+		{packet(client, broadcast, 0, "broadcast"), to - 1},
+		{packet(client, broadcast, 0, "reached both hosts"), to},
+		{packet(client, unknownMAC, 0, "changed address"), to},
+		{datagram(client, "late"), now + 1},
+	}
+	want := []string{"repeated", "broadcast", "changed address", "late"}
+	if r := q.missed(frames, guestMAC, now); r.Done || !slices.Equal(payloads(r.Frames), want) {
+		t.Errorf("got %q, done %v, want %q", payloads(r.Frames), r.Done, want)
+	}
+	if r := q.missed([]frame{{announcement, to}}, guestMAC, now); !r.Done || len(r.Frames) > 0 {
+		t.Errorf("after the announcement: %+v", r)
+	}
+}
+
+// newPrimary returns a host that runs the guest, and whose replica is on host a.
+func newPrimary(t *testing.T) *host {
+	h := newHost(t)
+	h.assignment.Primary, h.assignment.Replica = h.assignment.Replica, h.assignment.Primary
+	h.refreshAfter(maxAge)
+	h.send(h.guest, packet(guestMAC, broadcast, 0, ""))
+	_, err := h.tapSocket().take(0)
+	uplinktest.Must(t, err)
+	return h
+}
+
+func (h *host) tapSocket() *tapSocket { return h.buffer.tapSockets[taps.Name("g", 0)] }
+
+func (h *host) answer(from string, q request) (reply, error) {
+	body, err := json.Marshal(q)
+	uplinktest.Must(h.T, err)
+	r, err := h.buffer.Answer(from, body)
+	if err != nil {
+		return reply{}, err
+	}
+	return r.(reply), nil
+}
+
+func TestOldHostKeepsFramesOfADeadProcess(t *testing.T) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
+		return
+	}
+	h := newPrimary(t)
+	h.do("bridge link set dev other isolated on")
+	h.do("bridge link set dev " + taps.Name("g", 0) + " isolated on")
+	h.send(h.uplink, datagram(client, "read"))
+	h.expect(h.guest, "read")
+	h.send(h.uplink, datagram(client, "queued"))
+	h.guest.Close()
+	if uplinktest.Find(t, taps.Name("g", 0)).Attrs().RawFlags&unix.IFF_LOWER_UP == 0 {
+		t.Error("the tap has lost its carrier")
+	}
+	h.send(h.uplink, tagged(datagram(client, "later"), 20))
+	h.send(h.other, datagram(neighbour, "filtered"))
+	q := request{Guest: "g", Since: time.Hour, To: time.Hour}
+	for from, q := range map[string]request{"c": q, "": {Guest: "none"}, "a": {Guest: "g", NIC: 1}} {
+		if r, err := h.answer(from, q); err == nil {
+			t.Errorf("%q gets %+v for %+v", from, r, q)
+		}
+	}
+	r, err := h.answer("a", q)
+	if want := []string{"read", "queued", "later"}; err != nil || r.Done || !slices.Equal(payloads(r.Frames), want) {
+		t.Fatalf("got %q, done %v, %v, want %q", payloads(r.Frames), r.Done, err, want)
+	}
+	if want := tagged(datagram(client, "later"), 20); !bytes.Equal(r.Frames[2], want) {
+		t.Errorf("got %x, want %x", r.Frames[2], want)
+	}
+	h.send(h.uplink, datagram(client, "last"), packet(guestMAC, broadcast, 0, ""))
+	if r, err = h.answer("a", q); err != nil || !r.Done || !slices.Equal(payloads(r.Frames), []string{"last"}) {
+		t.Errorf("got %q, done %v, %v", payloads(r.Frames), r.Done, err)
+	}
+}
+
+func TestNewHostFetchesUntilTheSwitchHasLearned(t *testing.T) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
+		return
+	}
+	h := newHost(t)
+	h.gap.Forwarded = []ipc.FrameID{7}
+	replies := []reply{{Frames: [][]byte{datagram(client, "first")}}, {}, {Frames: [][]byte{tagged(datagram(client, "second"), 20)}, Done: true}}
+	h.ask = func(_ context.Context, member, call string, in, out any) error {
+		if q := in.(request); member != "a" || call != Call || q.Guest != "g" || q.Since < q.To || !slices.Equal(q.Forwarded, h.gap.Forwarded) {
+			t.Errorf("%s to %s: %+v", call, member, q)
+		}
+		*out.(*reply), replies = replies[0], replies[1:] // panics if it asks once more
+		return nil
+	}
+	h.failOver()
+	h.expect(h.guest, "first", "second")
+	h.expect(h.uplink)
+}
+
+func TestTapKeepsTheNewestFrames(t *testing.T) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
+		return
+	}
+	h := newPrimary(t)
+	s, padding := h.tapSocket(), strings.Repeat("x", 1000)
+	const sent = 10_000
+	for i := range sent {
+		if h.send(h.uplink, datagram(client, fmt.Sprint(padding, "#", i))); i%50 == 49 {
+			s.trim(time.Hour)
+		}
+	}
+	r, err := h.answer("a", request{Guest: "g", Since: time.Hour})
+	kept := payloads(r.Frames)
+	if err != nil || len(kept) < 50 || len(kept)*len(padding) > maxBytes || kept[0] != fmt.Sprint(sent-len(kept)) {
+		t.Fatalf("%d frames are kept, %v", len(kept), err)
+	}
+
+	h.send(h.uplink, datagram(client, "expired"))
+	s.trim(time.Hour)
+	h.send(h.uplink, datagram(client, "new"))
+	s.trim(0)
+	if r, err = h.answer("a", request{Guest: "g", Since: time.Hour}); err != nil || !slices.Equal(payloads(r.Frames), []string{"new"}) {
+		t.Errorf("got %q, %v", payloads(r.Frames), err)
+	}
+}
