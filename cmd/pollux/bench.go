@@ -68,7 +68,7 @@ Targets, as a ratio to the baseline or as an absolute limit:
   P3   0.5 ms; 2 ms at the 99th percentile
   P4   30 ms for kill, 20 ms for memory, otherwise 150 ms
   P4h  2 ms
-  P4s  10 ms
+  P4s  10 ms; 50 ms with 400 connections
   P5   0.04
   P6   0.5 of a plain memory transfer, 0.8 of solo throughput, and a gap of 10 ms
   P7   1 % of a core and 10 kB/s
@@ -77,11 +77,12 @@ Targets, as a ratio to the baseline or as an absolute limit:
   P10  0.8 of the unprotected guest
   P11  0.85 of the throughput that remains if each reply takes one more round trip
   P12  0.9 of the undisturbed protected guest
-  P13  0.1 ms more than unprotected; 1.05 times checkpoint mode with a connection per request`
+  P13  0.1 ms more than unprotected; 1.05 times checkpoint mode with a connection per request
+  P14  50 ms`
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Only, "only", nil, "run only these measurements, e.g. P1,P4")
 	f.StringVarP(&output, "output", "o", "table", "output format: table or json")
-	f.StringVar(&o.Stock.Kernel, "kernel", "", "kernel for the stock guests of P6, which are skipped without it")
+	f.StringVar(&o.Stock.Kernel, "kernel", "", "kernel for the stock guests of P6 and P14, which are skipped without it")
 	f.StringVar(&o.Stock.Initrd, "initrd", "", "initrd for --kernel; the guest must use the IP address from its kernel command line (address=) and reply to each line on TCP port 7 with a line")
 	f.StringVar(&o.Stock.Cmdline, "cmdline", "console=ttyS0 quiet panic=-1", "command line for --kernel")
 	f.BoolVar(&strict, "strict", false, "fail if a target is missed")

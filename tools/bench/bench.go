@@ -65,6 +65,7 @@ func metrics() []metric {
 			cluster: func(b *bench, ctx context.Context) error { return b.syncGap(ctx, size) },
 		})
 	}
+	all = append(all, metric{id: stockMovesID, about: "longest wait of a stock kernel's clients in failovers and switchovers", timeout: 15 * time.Minute, stock: true, cluster: (*bench).stockMoves})
 	all = append(all, metric{id: "P4h", about: "guest pause during the repair of a damaged page", timeout: 10 * time.Minute, cluster: (*bench).heals})
 	all = append(all, metric{id: "P8", about: "memory overhead", timeout: 15 * time.Minute, redis: true, cluster: (*bench).footprint})
 	all = append(all, metric{id: "P12", about: "client impact of a drill, a snapshot and a backup", timeout: 15 * time.Minute, redis: true, cluster: (*bench).upkeep})

@@ -4,7 +4,7 @@
 //
 // Rows have stable IDs: P1 checkpoint pause, P2 throughput, P3 latency, P4 failovers and switchovers, P5 bytes on the
 // wire, P6 initial sync, P7 idle overhead, P8 memory, P9 pause by guest size, P10 disk writes with FLUSH, P11 latency
-// between the hosts, P12 drills, snapshots and backups, P13 lockstep. P1, P5, P9 and part of P6 run in this process, on
-// a guest that makes exactly the requested writes (scatter). The others run on a full cluster in the demo's lab, each
-// group in a child process with its own session.
+// between the hosts, P12 drills, snapshots and backups, P13 lockstep, P14 a stock kernel's failovers. P1, P5, P9 and
+// part of P6 run in this process, on a guest that makes exactly the requested writes (scatter). The others run on a
+// full cluster in the demo's lab, each group in a child process with its own session.
 package bench

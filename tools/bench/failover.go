@@ -28,7 +28,7 @@ var failovers = []failover{
 // failovers measures how long clients wait for a reply after a fault (P4). The demo runs the rounds and checks the
 // clients' history for consistency.
 func (b *bench) failovers(ctx context.Context, t failover) error {
-	result, err := demo.Run(ctx, demo.Options{Fault: t.fault, Rounds: b.count(12, 3)}, b.progress)
+	result, err := demo.Run(ctx, demo.Options{Fault: t.fault, Rounds: b.count(12, 5)}, b.progress)
 	if result == nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func failoverRows(t failover, result *demo.Result) []Row {
 			continue
 		}
 		r := row("P4", t.about+", "+k.name, "ms", k.took).split(k.split).
-			withNote("the longest wait of any client, including those that ask during the outage; seed %d, %d acknowledged writes, %d lost, %d connections reset; phases: "+
-				"detection since the primary's last heartbeat, Raft, resuming the guest, first outgoing frame, and the remainder", result.Seed, result.Acknowledged, result.LostWrites, result.Resets)
+			withNote("the longest wait of any client, including %d that together ask once per millisecond; seed %d, %d acknowledged writes, %d lost, %d connections reset; phases: "+
+				"detection since the primary's last heartbeat, Raft, resuming the guest, first outgoing frame, and the remainder", demo.PingConnections, result.Seed, result.Acknowledged, result.LostWrites, result.Resets)
 		if k.target {
 			r = r.atMost(t.target)
 		}

@@ -14,7 +14,7 @@ import (
 type Options struct {
 	Only     []string // keys of Metrics, or IDs such as P4; empty for all
 	Quick    bool     // take fewer samples
-	Stock    Stock    // the guest of P6; its rows are skipped if there is no kernel
+	Stock    Stock    // the guest of P6 and P14; their rows are skipped if there is no kernel
 	Profile  string   // directory for profiles; empty disables profiling
 	Version  string   // of this binary, for the report
 	Progress io.Writer
@@ -49,7 +49,7 @@ func (o Options) metrics() ([]metric, error) {
 	wanted := len(what)
 	what = slices.DeleteFunc(what, func(m metric) bool { return m.stock })
 	if len(o.Only) > 0 && len(what) < wanted {
-		return nil, errors.New("P6 needs a guest with a stock kernel: specify --kernel and --initrd, or run `make bench`. P6/load does not need one")
+		return nil, errors.New("P6 and P14 need a guest with a stock kernel: specify --kernel and --initrd, or run `make bench`. P6/load does not need one")
 	}
 	return what, nil
 }

@@ -23,7 +23,7 @@ var pageTables = map[string][]string{
 	"servers":     {"P2d"},
 	"throughput":  {"P2a", "P2b", "P2c", "P10"},
 	"latency":     {"P3"},
-	"failover":    {"P4", "P4h", "P4s"},
+	"failover":    {"P4", "P4h", "P4s", "P14"},
 	"maintenance": {"P6", "P12"},
 	"pauses":      {"P1", "P9"},
 	"overhead":    {"P5", "P7", "P8"},

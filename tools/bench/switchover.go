@@ -18,7 +18,10 @@ const (
 // switchovers measures the gap that clients see when the roles are exchanged (P4s).
 func (b *bench) switchovers(ctx context.Context) error {
 	return b.withClients(ctx, switchClients, "switch", func(s *demo.Stage, recorder *lincheck.Recorder) error {
-		if err := b.switchover(ctx, s, recorder); err != nil || b.profiler == nil {
+		if err := b.switchover(ctx, s, recorder); err != nil {
+			return err
+		}
+		if err := b.switchoverWaits(ctx, s); err != nil || b.profiler == nil {
 			return err
 		}
 		return b.profiler.Take(ctx, s, Load{ID: switchID, Case: "beside the clients", Own: true, Unit: "switchover", Moves: true, Run: func(ctx context.Context) (int, error) {
@@ -31,6 +34,16 @@ func (b *bench) switchovers(ctx context.Context) error {
 			return times, nil
 		}}, true)
 	})
+}
+
+func (b *bench) switchoverWaits(ctx context.Context, s *demo.Stage) error {
+	ctx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
+	pingers, err := demo.NewPingers(ctx, s.Dial)
+	if err != nil {
+		return err
+	}
+	return b.addWaits(ctx, s, pingers, switchID, fmt.Sprintf("%d connections, the longest wait", demo.PingConnections), s.Switchover)
 }
 
 func (b *bench) switchover(ctx context.Context, s *demo.Stage, recorder *lincheck.Recorder) error {

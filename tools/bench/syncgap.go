@@ -27,6 +27,7 @@ const (
 	requestInterval = 2 * time.Millisecond
 	// stockAddress is the IP address of the stock guest.
 	stockAddress = "10.77.0.10"
+	stockServer  = stockAddress + ":7"
 	// stockSettleTime is the wait after the guest's first reply. In its first seconds the guest reports its free pages
 	// (virtio.Balloon).
 	stockSettleTime = 10 * time.Second
@@ -126,7 +127,7 @@ func (b *bench) startStock(ctx context.Context, s *demo.Stage, size string) (*st
 	}
 	for {
 		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
-		conn, err := s.Lab.Dial(limited, net.JoinHostPort(stockAddress, "7"))
+		conn, err := s.Lab.Dial(limited, stockServer)
 		cancel()
 		if err == nil {
 			return newStockClient(conn)

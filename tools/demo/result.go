@@ -42,7 +42,7 @@ type Result struct {
 	// ClientGapMsMax is the longest time between two replies on one connection, in the whole run.
 	ClientGapMsMax float64 `json:"client_gap_ms_max"`
 	ProtectedAgain bool    `json:"protected_again"` // after every fault
-	// SwitchoverGapMs is the longest gap that a client saw around the story's switchover.
+	// SwitchoverGapMs is the longest gap or wait that a client saw around the story's switchover.
 	SwitchoverGapMs float64 `json:"switchover_gap_ms,omitempty"`
 
 	// EventLogsWhole is true if the hash chains of all machines' event logs are intact.
@@ -133,7 +133,7 @@ func (r *Result) summarize() {
 				r.Elections++
 			}
 		}
-		r.ClientGapMsMax = max(r.ClientGapMsMax, s.WaitMs) // occasional clients are not recorded
+		r.ClientGapMsMax = max(r.ClientGapMsMax, s.WaitMs) // the pingers are not recorded
 		r.ProtectedAgain = r.ProtectedAgain && s.ProtectedAgain
 	}
 	slices.Sort(failovers)

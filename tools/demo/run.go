@@ -27,8 +27,7 @@ type run struct {
 	recorder *lincheck.Recorder
 	workload *lincheck.Workload
 	load     *load
-
-	occasional occasional
+	pingers  *Pingers
 
 	// measureStart is when the guest was first protected and all clients were connected, on the recorder's clock.
 	// Earlier requests are excluded from the figures.
@@ -181,11 +180,11 @@ func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 			return fmt.Errorf("the guest is not responding to clients: %w", err)
 		}
 	}
-	if err := r.occasional.connect(workers, r.workload.Dial); err != nil {
+	var err error
+	if r.pingers, err = NewPingers(workers, r.workload.Dial); err != nil {
 		return err
 	}
 	if r.options.Load {
-		var err error
 		if r.load, err = startLoad(l); err != nil {
 			return err
 		}

@@ -171,6 +171,15 @@ func (s *Stage) protectedOn(ctx context.Context) (*console.Guest, *node, error) 
 	return g, n, err
 }
 
+// KillPrimary kills the process that runs the protected guest.
+func (s *Stage) KillPrimary(ctx context.Context) error {
+	g, n, err := s.protectedOn(ctx)
+	if err != nil {
+		return err
+	}
+	return n.killGuest(ctx, g)
+}
+
 // Switchover exchanges the roles and returns when that is done.
 func (s *Stage) Switchover(ctx context.Context) error {
 	g, n, err := s.protectedOn(ctx)

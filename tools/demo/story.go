@@ -11,6 +11,7 @@ import (
 // story runs the narrated demo: a host loses power, and its guest survives.
 func (r *run) story(ctx context.Context, result *Result) error {
 	r.logf("load: %d test clients with one TCP connection each, and redis-benchmark with 50 more", clients)
+	r.logf("whenever the guest moves, %d further connections send one request per millisecond", PingConnections)
 	begin := r.recorder.Now()
 	if err := r.watch(ctx, 5, 1); err != nil {
 		return err
@@ -52,6 +53,9 @@ func (r *run) story(ctx context.Context, result *Result) error {
 
 	r.logf("pollux guest switchover %s: from %s back to %s", guestName, peer.Name, victim.Name)
 	begin = r.recorder.Now()
+	switching, switched := context.WithCancel(ctx)
+	defer switched()
+	answered := r.pingers.Start(switching)
 	if _, err := peer.command(ctx, "", "guest", "switchover", guestName); err != nil {
 		return err
 	}
@@ -64,7 +68,12 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	if err := r.recorder.AwaitReplies(waiting, r.recorder.Now(), clients); err != nil {
 		return fmt.Errorf("some clients receive no replies after the switchover: %w", err)
 	}
-	result.SwitchoverGapMs = milliseconds(r.recorder.LongestWait(begin, r.recorder.Now()))
+	switched()
+	wait, err := answered()
+	if err != nil {
+		return fmt.Errorf("a request sent during the switchover got no reply: %w", err)
+	}
+	result.SwitchoverGapMs = milliseconds(max(wait, r.recorder.LongestWait(begin, r.recorder.Now())))
 	r.logf("primary on %s, replica on %s; longest gap seen by a client: %.1f ms", g.Primary, g.Replica, result.SwitchoverGapMs)
 	if err := r.watch(ctx, 3, 0); err != nil {
 		return err

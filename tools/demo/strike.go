@@ -51,7 +51,9 @@ func (r *run) runStrike(ctx context.Context, s *Strike, fault Fault, victim *nod
 	cancel()
 
 	begin := r.recorder.Now()
-	answered := r.occasional.startRequests()
+	outage, ended := context.WithCancel(ctx)
+	defer ended()
+	answered := r.pingers.Start(outage)
 	cut, err := r.inject(ctx, fault, victim)
 	if err != nil {
 		return err
@@ -98,6 +100,7 @@ func (r *run) runStrike(ctx context.Context, s *Strike, fault Fault, victim *nod
 	if (fault == Daemon || victim.role == "witness") && (after.Term != before.Term || after.Primary != before.Primary) {
 		return fmt.Errorf("the guest was affected: term %d became %d, primary %s became %s", before.Term, after.Term, before.Primary, after.Primary)
 	}
+	ended()
 	s.SeenMs = milliseconds(r.recorder.Now() - begin)
 	s.PrimaryAfter, s.TermAfter = after.Primary, uint64(after.Term)
 
@@ -156,17 +159,7 @@ func (r *run) runStrike(ctx context.Context, s *Strike, fault Fault, victim *nod
 func (r *run) inject(ctx context.Context, fault Fault, victim *node) (testbed.Cut, error) {
 	switch fault {
 	case Kill:
-		pid := 0
-		for _, p := range r.monitor.latest().Processes {
-			// An exiting predecessor may be listed too.
-			if p.Host == victim.Name && (pid == 0 || p.Status != nil && p.Status.Role != ipc.RoleLoser) {
-				pid = p.PID
-			}
-		}
-		if pid == 0 {
-			return "", fmt.Errorf("host %s has no guest process to kill", victim.Name)
-		}
-		return "", victim.Kill(ctx, pid)
+		return "", victim.killGuest(ctx, r.monitor.latest())
 	case Power:
 		r.monitor.setDown(victim.Name, true)
 		// A dead host sends no TCP resets, so cut its links first.
@@ -196,6 +189,21 @@ func (r *run) inject(ctx context.Context, fault Fault, victim *node) (testbed.Cu
 		return "", err
 	}
 	return "", fmt.Errorf("unknown fault %q", fault)
+}
+
+// killGuest kills the guest's process on this host.
+func (n *node) killGuest(ctx context.Context, g *console.Guest) error {
+	pid := 0
+	for _, p := range g.Processes {
+		// An exiting predecessor may be listed too.
+		if p.Host == n.Name && (pid == 0 || p.Status != nil && p.Status.Role != ipc.RoleLoser) {
+			pid = p.PID
+		}
+	}
+	if pid == 0 {
+		return fmt.Errorf("host %s has no guest process to kill", n.Name)
+	}
+	return n.Kill(ctx, pid)
 }
 
 // chooseCut randomly picks how a link is cut.
