@@ -25,6 +25,17 @@ type idleClients struct {
 	count int
 }
 
+func newIdleClients(t *testing.T) *idleClients {
+	c := &idleClients{t: t}
+	for range 100 { // more than the ledger has receive buffers
+		conn, err := net.DialTimeout("tcp4", demo.GuestAddress, waitLimit)
+		uplinktest.Must(t, err)
+		t.Cleanup(func() { conn.Close() })
+		c.conns = append(c.conns, conn.(*net.TCPConn))
+	}
+	return c
+}
+
 func (c *idleClients) ask() {
 	c.count++
 	for i, conn := range c.conns {
@@ -50,40 +61,45 @@ func (c *idleClients) awaitReplies() (retransmitted uint32) {
 	return retransmitted
 }
 
+const (
+	// retransmissionTimeout is so long that only a lost request is retransmitted.
+	retransmissionTimeout = time.Minute
+	vlanGuestSilence      = 2 * time.Second
+)
+
+// newGuestInVLAN starts a protected guest with two queues in a VLAN, and a hot-plugged NIC. The test's clients use
+// retransmissionTimeout.
+func newGuestInVLAN(t *testing.T) *sleeper {
+	stage := newStageWith(t, demo.Options{NoGuest: true, Silence: vlanGuestSilence})
+	newAccessPort(t, 20)
+	access := uplinktest.Find(t, "access").Attrs().Index
+	mac, _ := net.ParseMAC(vlanGuestMAC)
+	uplinktest.Must(t, netlink.NeighSet(&netlink.Neigh{LinkIndex: access, State: netlink.NUD_PERMANENT, IP: testbed.LAN.Address(10), HardwareAddr: mac}))
+	uplinktest.Must(t, netlink.RouteAdd(&netlink.Route{
+		LinkIndex: access, Dst: netlink.NewIPNet(testbed.LAN.Address(10)), RtoMin: int(retransmissionTimeout.Milliseconds()), RtoMinLock: true,
+	}))
+	s := &sleeper{t: t, stage: stage, name: demo.GuestName}
+	s.must("", "create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "64M", "--cpus", "1", "--disk", "size=16M",
+		"--net", "bridge=lan,vlan=20,queues=2,mac="+vlanGuestMAC, "--cmdline", "ip=10.77.0.10/24", "--start")
+	s.protected()
+	s.must("", "set", "--add-net", "lan,vlan=40")
+	awaitDevices(t, stage)
+	return s
+}
+
 // Requests that a switch floods to the replica's host after a power cut are answered without a retransmission.
 func TestRequestsDuringFailover(t *testing.T) {
 	if !session(t) {
 		return
 	}
-	const (
-		clients  = 100    // more than the ledger has receive buffers
-		rtoMinMs = 60_000 // so that only a lost request is retransmitted
-	)
 	must := func(err error) { t.Helper(); uplinktest.Must(t, err) }
-	stage := newStageWith(t, demo.Options{NoGuest: true, Silence: 2 * time.Second})
-	newAccessPort(t, 20)
-	access := uplinktest.Find(t, "access").Attrs().Index
-	mac, _ := net.ParseMAC(vlanGuestMAC)
-	must(netlink.NeighSet(&netlink.Neigh{LinkIndex: access, State: netlink.NUD_PERMANENT, IP: testbed.LAN.Address(10), HardwareAddr: mac}))
-	must(netlink.RouteAdd(&netlink.Route{LinkIndex: access, Dst: netlink.NewIPNet(testbed.LAN.Address(10)), RtoMin: rtoMinMs, RtoMinLock: true}))
-	s := &sleeper{t: t, stage: stage, name: demo.GuestName}
-	s.must("", "create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--disk", "size=16M",
-		"--net", "bridge=lan,vlan=20,queues=2,mac="+vlanGuestMAC, "--cmdline", "ip=10.77.0.10/24", "--start")
-	s.protected()
-	s.must("", "set", "--add-net", "lan,vlan=40")
-	awaitDevices(t, stage)
-	c := &idleClients{t: t}
-	for range clients {
-		conn, err := net.DialTimeout("tcp4", demo.GuestAddress, waitLimit)
-		must(err)
-		defer conn.Close()
-		c.conns = append(c.conns, conn.(*net.TCPConn))
-	}
+	s := newGuestInVLAN(t)
+	stage, c := s.stage, newIdleClients(t)
 
 	powerCut := func(when string) (host string) {
 		g, err := stage.AwaitHealthy(t.Context())
 		must(err)
-		s.await("the replica's host captured frames", func(*console.Guest) bool { return captures(t, stage.Node(g.Replica)) })
+		s.awaitCapture(g.Replica)
 		c.ask()
 		before := c.awaitReplies()
 		stage.Ignore(g.Primary, true)
@@ -91,7 +107,7 @@ func TestRequestsDuringFailover(t *testing.T) {
 		c.ask()
 		must(stage.Node(g.Primary).PowerOff())
 		if n := c.awaitReplies() - before; n > 0 {
-			t.Fatalf("%s: %d of %d requests were retransmitted", when, n, clients)
+			t.Fatalf("%s: %d of %d requests were retransmitted", when, n, len(c.conns))
 		}
 		s.await("the new primary stopped capturing", func(*console.Guest) bool { return !captures(t, stage.Node(g.Replica)) })
 		return g.Primary
@@ -110,9 +126,13 @@ func TestRequestsDuringFailover(t *testing.T) {
 	powerCut("in lockstep after a switchover")
 }
 
-// captures reports whether a host has packet sockets for all protocols, besides the one that receives test frames.
+func (s *sleeper) awaitCapture(replica string) {
+	s.await("the replica's host captured frames", func(*console.Guest) bool { return captures(s.t, s.stage.Node(replica)) })
+}
+
+// captures reports whether a host has the taps that replay frames: one for its guests' ports, and one for its uplink.
 func captures(t *testing.T, host *demo.Node) bool {
-	sockets, err := host.Exec(t.Context(), "", "cat", "/proc/net/packet")
+	interfaces, err := host.Exec(t.Context(), "", "cat", "/proc/net/dev")
 	uplinktest.Must(t, err)
-	return strings.Count(sockets, " 0003 ") > 1
+	return strings.Count(interfaces, "pxpreplay") > 1
 }
