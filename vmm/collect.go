@@ -92,17 +92,18 @@ type pageJob struct {
 	work    chunkWork
 	next    atomic.Int64
 	fault   atomic.Int64 // 1 + the offset of a damaged page; 0: none
-	helpers int          // threads working on it; guarded by the gate
 }
 
-// minSharedChunks is the number of chunks that take longer than waking a thread.
-const minSharedChunks = 4
+// A thread is woken to help only if its share takes longer than that: so many chunks for a vCPU's thread, and for a
+// goroutine on a spare CPU.
+const (
+	minChunksPerVCPU = 2
+	minSharedChunks  = 4
+)
 
 // minPageWorkers is the number of threads that share the work for a guest with fewer vCPUs, if the host has more CPUs
 // than that.
 const minPageWorkers = 4
-
-func (j *pageJob) pending() bool { return j != nil && j.next.Load() < j.chunks }
 
 // run processes chunks until none is left or a page is damaged.
 func (j *pageJob) run(ram []byte) {
@@ -119,49 +120,23 @@ func (j *pageJob) run(ram []byte) {
 // shareWork runs work for each chunk, using the other vCPU threads and spare CPUs if that is worthwhile. It is called
 // in a pause.
 func (m *Machine) shareWork(c *Capture, chunks int, work chunkWork) error {
-	g, job := &m.gate, &m.pause.job
+	crew, job := &m.gate.crew, &m.pause.job
 	*job = pageJob{chunks: int64(chunks), capture: c, work: work}
-	assistants := min(m.spareCPUs, chunks/minSharedChunks)
-	if assistants > 0 || m.sharesWork && chunks >= max(minSharedChunks, len(m.vcpus)) {
-		g.Lock()
-		g.job = job
-		g.broadcast()
-		g.Unlock()
+	followers, assistants := min(m.vcpuHelpers, chunks/minChunksPerVCPU-1), min(m.spareCPUs, chunks/minSharedChunks)
+	if followers > 0 || assistants > 0 {
+		crew.job.Store(job)
+		crew.orders.signal(followers)
 	}
 	for range assistants {
 		go m.assist()
 	}
 	job.run(m.ram.Bytes())
-	g.Lock()
-	for g.job = nil; job.helpers > 0; {
-		g.wait(true)
-	}
-	g.Unlock()
+	crew.job.Store(nil)
+	crew.awaitFinished(m.spin)
 	if off := int(job.fault.Load()) - 1; off >= 0 {
 		fault := MemoryFault{Page: off / memory.PageSize, GPA: m.gpaOf(off), VCPU: -1, Optional: true}
 		m.reportFault(fault)
 		return fmt.Errorf("copy page %d: %w", fault.Page, ErrMemoryFault)
 	}
 	return nil
-}
-
-// help works on the gate's job. The caller holds the gate's mutex, which is released during the work.
-func (m *Machine) help() {
-	g, job := &m.gate, m.gate.job
-	job.helpers++
-	g.Unlock()
-	job.run(m.ram.Bytes())
-	g.Lock()
-	if job.helpers--; job.helpers == 0 && g.job == nil {
-		g.broadcast()
-	}
-}
-
-// helpIfPending is help for a helper goroutine. The pause does not wait for one that starts late.
-func (m *Machine) helpIfPending() {
-	m.gate.Lock()
-	defer m.gate.Unlock()
-	if m.gate.job.pending() {
-		m.help()
-	}
 }

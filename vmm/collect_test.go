@@ -33,7 +33,7 @@ func testSharedCapture(t *testing.T, spare int) {
 	const cpus, first, pages = 4, guestHeap / memory.PageSize, 16 * chunkPages
 	c, captured := NewCapture(1), make(chan error)
 	m := newMachine(t, Config{CPUs: cpus - spare, OnMemoryFault: func(MemoryFault) {}, OnPause: func(p *Pause) bool { captured <- p.Capture(c); return true }})
-	m.sharesWork, m.spareCPUs = spare == 0, spare
+	m.vcpuHelpers, m.spareCPUs = cpus-spare-1, spare
 	load(t, m, countCode, nil)
 	if err := m.ForgetDirty(); err != nil {
 		t.Fatal(err)

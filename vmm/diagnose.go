@@ -91,7 +91,7 @@ func (m *Machine) diagnoseVCPUs(ctx context.Context, samples int) Diagnostics {
 	if g := &m.gate; m.poll(ctx, g.TryLock) {
 		runs = g.started || m.branch.Load() != nil // lockstep's second copy stops briefly at each checkpoint
 		state = fmt.Sprintf("started=%t stopped_vcpus=%d/%d pause_requested=%t in_pause=%t kept_paused=%t overdue_disks=%d holds=%d exclusive=%t host_fault=%t",
-			g.started, g.arrived, len(m.vcpus), g.requested, g.pausing, g.keptPaused, g.overdue, g.holds, g.busy, g.broken)
+			g.started, g.crew.arrived.Load(), len(m.vcpus), g.requested, g.pausing, g.keptPaused, g.overdue, g.holds, g.busy, g.broken)
 		if g.power != 0 {
 			state += " power_event=" + g.power.String()
 		}

@@ -82,7 +82,7 @@ func (e *earlyState) read(m *Machine) {
 	for last := ^uint64(0); ; time.Sleep(50 * time.Microsecond) {
 		g.Lock()
 		round, closing := g.round, g.closing
-		stopped := g.requested && g.started && g.arrived > 0 && g.arrived < len(m.vcpus) && !v.inGuest.Load()
+		stopped := g.requested && g.started && g.crew.arrived.Load() > 0 && !m.allArrived() && !v.inGuest.Load()
 		g.Unlock()
 		if closing {
 			return
@@ -212,7 +212,9 @@ func (m *Machine) SavedIsNow() error {
 }
 
 // SaveInParallel has each vCPU's thread save all of its state, as on a host with CPUs to spare.
-func (m *Machine) SaveInParallel() { m.spin, m.parallelSave, m.sharesWork = true, true, true }
+func (m *Machine) SaveInParallel() {
+	m.spin, m.parallelSave, m.vcpuHelpers = true, true, len(m.vcpus)-1
+}
 
 // Sleeping is how many vCPUs have executed nothing since their state was saved.
 func (m *Machine) Sleeping() (n int) {

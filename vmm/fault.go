@@ -322,7 +322,7 @@ func (v *vcpu) awaitHeal() {
 	g := &v.m.gate
 	g.Lock()
 	for v.fault.Load() != nil && !v.m.attention.Load() {
-		g.wait(false)
+		g.wait()
 	}
 	g.Unlock()
 }

@@ -2,6 +2,8 @@ package vmm
 
 import (
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,32 +13,28 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// gate is the barrier at which the vCPU threads wait while they must stay out of the guest. A pause has these steps:
+// gate is the barrier at which the vCPU threads wait while they must stay out of the guest. Only the last one to arrive,
+// the leader, takes the mutex and decides what happens (see crew). A pause has these steps:
 //
-//  1. Each thread, on arrival, saves the state that only its own vCPU changes.
-//  2. Once all have done so, one thread saves the PIT and the interrupt controllers.
+//  1. Each thread, before it counts as arrived, saves the state that only its own vCPU changes.
+//  2. The leader saves the PIT and the interrupt controllers.
 //  3. The rest of each vCPU is saved, which now includes every IPI. Either each thread
-//     saves its own, or one saves all so that the others need not wake up (Machine.parallelSave).
-//  4. The last thread runs OnPause. All then leave, unless something holds them.
+//     saves its own, or the leader saves all so that the others need not wake up (Machine.parallelSave).
+//  4. The leader runs OnPause. All then leave, unless something holds them.
 //
 // Its mutex is taken after the device lock, never before.
 type gate struct {
 	monitor
-	arrived  int
-	releases uint64 // how often all vCPUs have been released
+	crew crew
 
-	requested     bool      // a pause has been requested
-	since         time.Time // when it was requested
-	allOutAt      time.Time // when the last vCPU arrived
-	saving        int       // threads that are saving state for the pause
-	ownSaved      int       // vCPUs that have finished saveOwn
-	commonClaimed bool      // a thread has begun to save the PIT and the interrupt controllers
-	commonSaved   bool      // and has finished
-	saved         int       // vCPUs that are completely saved
-	round         uint64    // identifies the pause; see nextRound
-	pausing       bool      // OnPause is running
-	pauser        int       // ID of the thread that runs it
-	job           *pageJob  // work that it wants help with; nil if none
+	saveOnArrival atomic.Bool // a pause is expected; if it is not set in time, the leader makes up for step 1
+
+	requested bool      // a pause has been requested
+	since     time.Time // when it was requested
+	saving    bool      // the leader is at steps 2 and 3
+	round     uint64    // identifies the pause; see nextRound
+	pausing   bool      // OnPause is running
+	pauser    int       // ID of the thread that runs it
 
 	busy    bool   // exclusive is running its function
 	claimed bool   // exclusive is waiting to do so
@@ -60,10 +58,18 @@ func (g *gate) held() bool {
 // reserved reports whether exclusive prevents a pause from starting.
 func (g *gate) reserved() bool { return g.busy || g.claimed && !g.keptPaused }
 
-// nextRound invalidates the state saved so far.
-func (g *gate) nextRound() {
-	g.round++
-	g.ownSaved, g.commonClaimed, g.commonSaved, g.saved = 0, false, false, 0
+// maySample reports whether a vCPU at the gate may be read, because no other thread is saving or loading its state.
+func (g *gate) maySample() bool { return g.started && !g.saving && !g.busy }
+
+// allArrived reports whether every vCPU thread is at the gate. They stay there while the caller holds its mutex.
+func (m *Machine) allArrived() bool { return int(m.gate.crew.arrived.Load()) == len(m.vcpus) }
+
+// nextRound invalidates the state saved so far. All vCPU threads must be at the gate.
+func (m *Machine) nextRound() {
+	m.gate.round++
+	for _, v := range m.vcpus {
+		v.ownSaved = false
+	}
 }
 
 // exclusive runs fn while no vCPU runs or saves its state, and no pause is in progress or can start. The caller must
@@ -80,15 +86,15 @@ func (m *Machine) exclusive(run uint64, fn func() error) error {
 			g.Unlock()
 			return ErrStopped
 		}
-		if g.arrived == len(m.vcpus) && !g.pausing && g.saving == 0 && !g.keptPaused {
+		if m.allArrived() && !g.pausing && !g.saving && !g.keptPaused {
 			break
 		}
 		g.claimed = true
-		g.wait(false)
+		g.wait()
 	}
 	// State that was already saved for a pending pause must be saved again.
 	g.busy, g.claimed = true, false
-	g.nextRound()
+	m.nextRound()
 	g.Unlock()
 	err := fn()
 	g.Lock()
@@ -106,10 +112,15 @@ func (m *Machine) RequestPause() {
 	g := &m.gate
 	g.Lock()
 	if !g.requested {
-		g.requested, g.since = true, time.Now()
+		g.request()
 		m.summonVCPUs()
 	}
 	g.Unlock()
+}
+
+func (g *gate) request() {
+	g.requested, g.since = true, time.Now()
+	g.saveOnArrival.Store(g.started)
 }
 
 // RequestStaggeredPause is a RequestPause for tests. It kicks the vCPUs one at a time, and calls between once each is
@@ -121,19 +132,20 @@ func (m *Machine) RequestStaggeredPause(between func()) {
 	if g.requested {
 		return
 	}
-	g.requested, g.since = true, time.Now()
-	release := g.releases
+	g.request()
+	release := g.crew.releases.Load()
+	released := func() bool { return g.crew.releases.Load() != release }
 	m.attention.Store(true)
 	g.broadcast()
 	for i, v := range m.vcpus {
-		if g.releases != release { // the others came by themselves, and the pause is over
+		if released() { // the others came by themselves, and the pause is over
 			return
 		}
 		v.kick()
 		if i == len(m.vcpus)-1 {
 			return
 		}
-		for begun := time.Now(); g.arrived <= i && g.releases == release && time.Since(begun) < staggerTimeout; {
+		for begun := time.Now(); int(g.crew.arrived.Load()) <= i && !released() && time.Since(begun) < staggerTimeout; {
 			g.Unlock()
 			time.Sleep(staggerPollInterval)
 			g.Lock()
@@ -205,8 +217,8 @@ func (m *Machine) holdVCPUs() (release func()) {
 	if g.started && !g.closing {
 		m.summonVCPUs()
 	}
-	for g.started && !g.closing && g.arrived < len(m.vcpus) {
-		g.wait(false)
+	for g.started && !g.closing && !m.allArrived() {
+		g.wait()
 	}
 	return func() {
 		g.Lock()
@@ -229,124 +241,86 @@ func (m *Machine) summonVCPUs() {
 // exit.
 func (m *Machine) passGate(v *vcpu) bool {
 	v.complete()
+	out := time.Now()
+	if v.ownSaved = false; m.gate.saveOnArrival.Load() {
+		v.ensureOwnSaved()
+	}
+	if m.arrive(v) {
+		m.lead(v, out)
+	}
+	v.kvm.SetImmediateExit(false)
+	return !m.gate.crew.dismissed.Load()
+}
+
+// lead does what the vCPUs were summoned for, and releases them when nothing holds them. v left the guest at out.
+func (m *Machine) lead(v *vcpu, out time.Time) {
 	g := &m.gate
 	g.Lock()
 	defer g.Unlock()
-	release := g.releases
-	if g.arrived++; g.arrived == len(m.vcpus) {
-		g.allOutAt = time.Now()
-		if m.parallelSave || g.claimed || g.holds > 0 || !g.started { // another thread waits for this
-			g.broadcast()
-		}
-	}
-	for {
-		saves := g.requested && g.started && !g.pausing && !g.reserved()
+	g.broadcast() // all have arrived
+	for !g.closing {
 		switch {
-		case g.releases != release:
-			v.kvm.SetImmediateExit(false)
-			return true
-		case g.closing:
-			return false
-		case v.wantSample.Load() && g.started && g.saving == 0 && !g.busy: // no thread is saving or loading the vCPU's state
+		case v.wantSample.Load() && g.maySample():
 			v.takeSample()
-		case g.job.pending():
-			m.help()
-		case saves && v.ownRound <= g.round:
-			if round, ok := m.saveInRound(v.saveOwn); ok {
-				v.ownRound = round
-				g.ownSaved++
+		case g.reserved():
+			g.wait()
+		case g.requested && g.started:
+			g.saving = true
+			g.Unlock()
+			m.saveVCPUs(v)
+			g.Lock()
+			if g.saving = false; g.started {
+				m.runPause(out)
 			}
-		case g.arrived < len(m.vcpus), g.pausing, g.reserved():
-			g.wait(m.spin && g.requested && !g.reserved())
-		case saves && (g.ownSaved < len(m.vcpus) || g.commonClaimed && !g.commonSaved): // others are saving, and the last one continues
-			g.wait(m.spin)
-		case saves && !g.commonSaved:
-			m.saveCommon()
-		case saves && v.savedRound <= g.round:
-			if round, ok := m.saveInRound(v.saveRest); ok {
-				v.savedRound = round
-				g.saved++
-				m.pauseOnceSaved()
-			}
-		case saves: // others are still saving
-			g.wait(m.spin)
+			g.broadcast()
 		case g.power != 0 && g.started && !g.powerReported:
 			g.powerReported = true
 			m.notifyPower(g.power)
 		case g.held():
-			g.wait(false)
+			g.wait()
 		default:
-			g.arrived = 0
-			g.releases++
 			m.attention.Store(false)
-			g.broadcast()
+			g.crew.release()
+			return
 		}
 	}
 }
 
-// saveCommon saves the PIT and the interrupt controllers and, unless parallelSave is set, the rest of every vCPU. The
-// caller holds the gate's mutex, which is released during the work.
-func (m *Machine) saveCommon() {
-	g := &m.gate
-	g.commonClaimed = true
-	round, ok := m.saveInRound(func() {
-		m.saveSources()
-		if !m.parallelSave {
-			for _, v := range m.vcpus {
-				v.saveRest()
-			}
-		}
-	})
-	if !ok {
+// saveVCPUs completes the state of the vCPUs and the interrupt controllers for a pause.
+func (m *Machine) saveVCPUs(leader *vcpu) {
+	if m.onPause() == nil {
 		return
 	}
-	g.commonSaved = true
+	if slices.ContainsFunc(m.vcpus, func(v *vcpu) bool { return !v.ownSaved }) {
+		m.onEachThread(leader, (*vcpu).ensureOwnSaved)
+	}
+	m.saveSources()
 	if m.parallelSave {
-		g.broadcast()
+		m.onEachThread(leader, (*vcpu).saveRest)
 		return
 	}
 	for _, v := range m.vcpus {
-		v.savedRound = round
-	}
-	g.saved = len(m.vcpus)
-	m.pauseOnceSaved()
-}
-
-// pauseOnceSaved runs the pause on this thread if all state has been saved and the machine has not been stopped.
-func (m *Machine) pauseOnceSaved() {
-	if g := &m.gate; g.saved == len(m.vcpus) && g.started {
-		m.runPause()
+		v.saveRest()
 	}
 }
 
-// saveInRound runs save for the requested pause. The caller holds the gate's mutex, which is released during save. ok
-// is false if the round ended in the meantime, as it does when the machine is stopped. round is the number with which
-// to tag the saved state.
-func (m *Machine) saveInRound(save func()) (round uint64, ok bool) {
-	g := &m.gate
-	round = g.round
-	g.saving++
-	g.Unlock()
-	if m.onPause() != nil {
-		save()
+// ensureOwnSaved runs on the vCPU's thread.
+func (v *vcpu) ensureOwnSaved() {
+	if !v.ownSaved && v.m.onPause() != nil {
+		v.saveOwn()
+		v.ownSaved = true
 	}
-	g.Lock()
-	g.saving--
-	ok = round == g.round
-	if g.claimed || !g.started || !ok { // another thread waits for this
-		g.broadcast()
-	}
-	return round + 1, ok
 }
 
 // runPause runs a pause on this thread. The caller holds the gate's mutex, which is released during the pause.
-func (m *Machine) runPause() {
+func (m *Machine) runPause(allOutAt time.Time) {
 	g := &m.gate
 	g.requested, g.pausing, g.pauser = false, true, unix.Gettid()
-	if g.allOutAt.Before(g.since) { // the vCPUs were already at the gate
-		g.allOutAt = g.since
+	g.saveOnArrival.Store(false)
+	if allOutAt.Before(g.since) { // the vCPUs were already at the gate
+		allOutAt = g.since
 	}
-	m.pause.timings = CaptureTimings{Stop: g.allOutAt.Sub(g.since), State: time.Since(g.allOutAt)}
+	m.pause.timings = CaptureTimings{Stop: allOutAt.Sub(g.since), State: time.Since(allOutAt)}
 	wasKeptPaused := g.keptPaused
 	g.Unlock()
 
@@ -371,8 +345,7 @@ func (m *Machine) runPause() {
 	g.Lock()
 	m.Unlock()
 	g.keptPaused, g.pausing, g.pauser = !resume, false, 0
-	g.nextRound()
-	g.broadcast()
+	m.nextRound()
 }
 
 // activateOrCrash resumes the devices, and treats a failure as a host fault. The caller holds the device lock.

@@ -49,9 +49,9 @@ func (m *Machine) sampleVCPUs(ctx context.Context) []*registerSample {
 				complete = false
 			}
 		}
-		if !complete && m.gate.TryLock() {
-			m.gate.broadcast()
-			m.gate.Unlock()
+		if !complete { // they may be at the gate
+			m.gate.changed.signal(everyone)
+			m.gate.crew.orders.signal(everyone)
 		}
 		return complete
 	})

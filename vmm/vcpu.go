@@ -38,13 +38,12 @@ type vcpu struct {
 	alarmedAt   time.Time
 	falseAlarms int // consecutive such faults
 
-	ownRound   uint64 // gate round of the last saveOwn
-	savedRound uint64 // gate round of the last saveRest
-	state      vcpuState
-	deadline   kvm.MSRs // scratch buffer for reconcileTimer
-	powerOn    vcpuState
-	hyperV     hyperVPages // from the loaded state
-	saveErr    error
+	ownSaved bool // saveOwn has run for the next pause
+	state    vcpuState
+	deadline kvm.MSRs // scratch buffer for reconcileTimer
+	powerOn  vcpuState
+	hyperV   hyperVPages // from the loaded state
+	saveErr  error
 }
 
 // haltTracker detects whether a vCPU has run since its state was saved.
