@@ -27,7 +27,7 @@ type bitmapVM interface {
 	ClearDirtyLog(slot uint32, first uint64, pages uint32, bitmap []uint64) error
 }
 
-func newBitmapLog(d *dirtyLog, vm bitmapVM, slots []memorySlot) *bitmapLog {
+func newBitmapLog(d *dirtyLog, vm bitmapVM, slots []memorySlot, maxHot int) *bitmapLog {
 	l := &bitmapLog{d: d, vm: vm, slots: slots, peeked: memory.NewPageSet(d.ram.Pages())}
 	for _, b := range []*[]uint64{&l.log, &l.estimate} {
 		*b = make([]uint64, l.peeked.Words())
@@ -35,7 +35,7 @@ func newBitmapLog(d *dirtyLog, vm bitmapVM, slots []memorySlot) *bitmapLog {
 			(*b)[i] = 0
 		}
 	}
-	l.hotSet.init(l.peeked.Words(), false)
+	l.hotSet.init(l.peeked.Words(), maxHot)
 	return l
 }
 
@@ -148,7 +148,7 @@ func (l *bitmapLog) peek(from, to int) (*memory.PageSet, error) {
 const clearGap = 1024
 
 // rearm makes KVM watch the pages that the guest has written again, except for hot pages.
-func (l *bitmapLog) rearm(found []dirtyWord, _ bool) error {
+func (l *bitmapLog) rearm(found []dirtyWord) error {
 	l.hotSet.next()
 	for _, w := range found {
 		if w.guest != 0 {

@@ -110,7 +110,7 @@ func (m *Machine) Rewind(changed *memory.PageSet) error {
 		err = m.ram.Rewind(b.written, changed)
 	}
 	if err == nil {
-		err = m.dirty.clear(true)
+		err = m.dirty.clear()
 	}
 	for _, v := range m.vcpus {
 		if err == nil {

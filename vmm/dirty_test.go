@@ -41,6 +41,11 @@ func newCopier(t *testing.T, bytes, seed uint64, rings int) *copier {
 	c := &copier{t: t, rng: rand.New(rand.NewPCG(seed, 0)), since: map[int]bool{}, late: map[int]bool{}, must: map[int]bool{}, capture: NewCapture(64)}
 	c.m, c.log, c.part = newLoggedMachine(t, bytes, rings)
 	c.log.restless = true
+	drain := c.log.full
+	c.log.full = func() {
+		c.noteHot() // they are watched again, and stay dirty
+		drain()
+	}
 	pages := c.m.ram.Pages()
 	for _, near := range []int{0, pages / 3, pages / 2, memory.LowLimit / memory.PageSize, pages - 1} {
 		for range 40 {
@@ -130,13 +135,17 @@ func (c *copier) copySome() {
 	}
 }
 
-// pause takes a capture and checks what it has.
-func (c *copier) pause() {
+func (c *copier) noteHot() {
 	for _, p := range c.used {
 		if c.hot(p) {
 			c.since[p] = true
 		}
 	}
+}
+
+// pause takes a capture and checks what it has.
+func (c *copier) pause() {
+	c.noteHot()
 	switch c.rng.IntN(12) {
 	case 0:
 		c.part.err = errors.New("no state")
@@ -369,9 +378,8 @@ func BenchmarkPauseByMemory(b *testing.B) {
 	}
 }
 
-// Pages that were written all the time are not watched again in one pause, though a record that begins anew knows nothing of them. A
-// guest at rest has none left in the end.
-func TestHotPagesCoolInTurns(t *testing.T) {
+// Hot pages are watched again without unmapping them, also if the record begins anew. A guest at rest has none left in the end.
+func TestHotPagesCoolAfterRewatch(t *testing.T) {
 	const often = 2000
 	m, log, _ := newLoggedMachine(t, 64<<20, 1)
 	log.capacity = 2 * often
@@ -381,12 +389,11 @@ func TestHotPagesCoolInTurns(t *testing.T) {
 	c := NewCapture(2 * often)
 	capture := func() {
 		t.Helper()
-		before := log.unmapped
 		if err := pauseOf(m).Capture(c); err != nil {
 			t.Fatal(err)
 		}
-		if n := log.unmapped - before; n > maxCoolsPerPause+32 {
-			t.Fatalf("a pause has the host forget pages %d times", n)
+		if log.unmapped > 0 {
+			t.Fatalf("a pause has the host forget pages %d times", log.unmapped)
 		}
 	}
 	for range 2 * hotAfter {
@@ -406,7 +413,7 @@ func TestHotPagesCoolInTurns(t *testing.T) {
 	}
 	captures := 0
 	for n := 1; n > 0; captures++ {
-		if captures > 3*hotForCostly {
+		if captures > hotFor {
 			t.Fatalf("after %d captures of a guest at rest %d pages count as written", captures, n)
 		}
 		capture()

@@ -135,14 +135,11 @@ func (r *fakeRing) Collect(fn func(slot uint32, page uint64)) {
 	}
 }
 
-func (r *fakeRing) Release(keep func(slot uint32, page uint64) bool) int {
-	n := r.collected - r.released
-	for ; r.released < r.collected; r.released++ {
-		if e := &r.entries[r.released]; keep != nil && keep(uint32(*e>>32), uint64(uint32(*e))) {
-			*e = -1
-		}
-	}
-	return n
+func (r *fakeRing) Held() int { return r.collected - r.released }
+
+func (r *fakeRing) Release(slot uint32, page uint64) {
+	r.entries[r.released] = int(slot)<<32 | int(page) // negative for kvm.NoSlot
+	r.released++
 }
 
 // ResetDirtyRings can be interrupted, as on Linux 7.2: then it has taken entries off whose pages it does not protect.
@@ -246,13 +243,13 @@ func newLoggedMachine(t testing.TB, bytes uint64, rings int) (*Machine, *fakeLog
 	log := newFakeLog(t, ram, m.slots, rings)
 	m.dirty.init(ram, func(d *dirtyLog) guestLog {
 		if rings == 0 {
-			return newBitmapLog(d, log, m.slots)
+			return newBitmapLog(d, log, m.slots, defaultMaxHot)
 		}
 		var all []dirtyRing
 		for _, r := range log.rings {
 			all = append(all, r)
 		}
-		return newRingLog(d, log, log.unmap, m.slots, all)
+		return newRingLog(d, log, log.unmap, m.slots, all, defaultMaxHot)
 	})
 	log.full = func() {
 		if err := m.dirtyRingFull(); err != nil {

@@ -9,18 +9,12 @@ import (
 
 // A page that the guest writes all the time is seldom watched, another nearly always, and all are at rest.
 func TestHotPages(t *testing.T) {
-	for name, dear := range map[string]bool{"cheap": false, "dear": true} {
-		t.Run(name, func(t *testing.T) { hotPagesAreSeldomWatched(t, dear) })
-	}
-}
-
-func hotPagesAreSeldomWatched(t *testing.T, dear bool) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	const words, epochs = 3 * hotFor, 2000
 	var h hotPages
-	h.init(words, dear)
+	h.init(words, defaultMaxHot)
 	var log, often [words]uint64 // KVM's record; what this guest writes in each epoch
 	for i := range often {
 		often[i] = rng.Uint64() & rng.Uint64()
@@ -63,7 +57,7 @@ func hotPagesAreSeldomWatched(t *testing.T, dear bool) {
 func TestHotPagesAreFew(t *testing.T) {
 	const words = 2 * defaultMaxHot / 64
 	var h hotPages
-	h.init(words, false)
+	h.init(words, defaultMaxHot)
 	for range 10 {
 		h.next()
 		for i := range words {

@@ -143,7 +143,7 @@ func dirtyTrackingIsExact(t *testing.T) {
 	if at, found := slices.BinarySearch(c.Pages, first); !found || len(c.Pages) < at+pages || c.Pages[at+pages-1] != first+pages-1 {
 		t.Errorf("not all of %d pages are captured, but %d in all", pages, len(c.Pages))
 	}
-	for range hotForCostly + hotAfter { // until the pages that were in each capture are watched again
+	for range hotFor + hotAfter { // until the pages that were in each capture are watched again
 		capture()
 	}
 	if len(besidesTables(c.Pages)) != 0 {

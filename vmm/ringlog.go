@@ -4,11 +4,15 @@ import (
 	"errors"
 	"math/bits"
 
+	"github.com/pollux-ha/pollux/vmm/kvm"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
 // ringLog is a guestLog based on KVM's dirty rings. Each vCPU has one, which lists the watched pages that it has
 // written. The cost is proportional to the pages written, not to the size of memory.
+//
+// To watch a page again takes an entry of any ring, which is released with the page's number in it. So the rings hold
+// one entry back for each hot page.
 type ringLog struct {
 	d     *dirtyLog
 	vm    ringVM
@@ -17,11 +21,10 @@ type ringLog struct {
 	slots []memorySlot
 
 	logged        []bool // slots with logging enabled; guarded by dirtyLog.watchMu
-	pendingResets int    // released pages that KVM does not yet watch again
-	released      []int  // those pages, and the rest of the same batch
+	pendingResets int    // released entries that KVM has not processed
+	released      []int  // their pages, and the rest of the same batch
 	hotSet        hotPages
-	cooled        int             // calls of unmap in the last pause
-	unwatched     *memory.PageSet // hot pages and others that may be unwatched; no ring reports them
+	unwatched     *memory.PageSet // pages that a ring has reported, and that are not released; this includes the hot pages
 }
 
 // ringVM is the part of kvm.VM that ringLog uses.
@@ -33,15 +36,13 @@ type ringVM interface {
 // dirtyRing is a kvm.DirtyRing.
 type dirtyRing interface {
 	Collect(fn func(slot uint32, page uint64))
-	Release(keep func(slot uint32, page uint64) bool) int
+	Held() int
+	Release(slot uint32, page uint64)
 }
 
-func newRingLog(d *dirtyLog, vm ringVM, unmap func(page, pages int) error, slots []memorySlot, rings []dirtyRing) *ringLog {
+func newRingLog(d *dirtyLog, vm ringVM, unmap func(page, pages int) error, slots []memorySlot, rings []dirtyRing, maxHot int) *ringLog {
 	l := &ringLog{d: d, vm: vm, unmap: unmap, rings: rings, slots: slots, logged: make([]bool, len(slots)), unwatched: memory.NewPageSet(d.ram.Pages())}
-	l.hotSet.init(l.unwatched.Words(), true)
-	if d.ram.MayBeHuge() {
-		l.hotSet.maxPages = 0 // unmapping one page would unmap 511 others
-	}
+	l.hotSet.init(l.unwatched.Words(), maxHot)
 	return l
 }
 
@@ -78,10 +79,11 @@ func (l *ringLog) end() error {
 	return l.restart()
 }
 
+// restart makes KVM watch all pages again, including the hot ones. The guest may be running.
 func (l *ringLog) restart() error {
-	l.hotSet.forget() // the next capture of a formerly hot page cools it
+	l.hotSet.forget()
 	l.collect()
-	return l.release(nil)
+	return l.release()
 }
 
 // watch only has to enable logging for the slots: KVM then watches all their pages.
@@ -99,15 +101,13 @@ func (l *ringLog) watch(from, to int) error {
 	return nil
 }
 
-// page returns the page index for a ring entry.
-func (l *ringLog) page(slot uint32, page uint64) int { return l.slots[slot].first + int(page) }
-
-// collect adds new ring entries to dirtyLog.guest. These pages are not watched until release.
+// collect adds the pages of new ring entries to dirtyLog.guest. They are not watched until release.
 func (l *ringLog) collect() {
 	for _, r := range l.rings {
 		r.Collect(func(slot uint32, page uint64) {
-			p := l.page(slot, page)
+			p := l.slots[slot].first + int(page)
 			l.d.guest.Add(p/64, 1<<(p%64))
+			l.unwatched.Add(p/64, 1<<(p%64))
 		})
 	}
 }
@@ -117,21 +117,46 @@ const resetTries = 1000
 
 var errRing = errors.New("KVM does not watch pages again that were written")
 
-// release makes KVM watch the collected pages again, except for those in keep.
-func (l *ringLog) release(keep *memory.PageSet) error {
+// release makes KVM watch the unwatched pages that are not hot, as far as there are entries for them. They stay in
+// dirtyLog.guest.
+func (l *ringLog) release() error {
 	if l.pendingResets == 0 {
 		l.released = l.released[:0]
 	}
+	held, hot, ring, slot := 0, 0, 0, 0
 	for _, r := range l.rings {
-		l.pendingResets += r.Release(func(slot uint32, page uint64) bool {
-			p := l.page(slot, page)
-			if keep != nil && keep.Has(p) {
-				return true
-			}
-			l.released = append(l.released, p)
-			return false
-		})
+		held += r.Held()
 	}
+	spend := func(slot uint32, page uint64) {
+		for l.rings[ring].Held() == 0 {
+			ring++
+		}
+		l.rings[ring].Release(slot, page)
+		held--
+		l.pendingResets++
+	}
+	for word := l.unwatched.Next(0); word < l.unwatched.Words(); word = l.unwatched.Next(word + 1) {
+		hot += bits.OnesCount64(l.hotSet.of(word))
+		pages := l.unwatched.Word(word) &^ l.hotSet.of(word)
+		l.d.guest.Add(word, pages)
+		for ; pages != 0 && held > 0; pages &= pages - 1 {
+			page := word*64 + bits.TrailingZeros64(pages)
+			for page >= l.slots[slot].first+l.slots[slot].pages {
+				slot++
+			}
+			spend(uint32(slot), uint64(page-l.slots[slot].first))
+			l.unwatched.Remove(word, pages&-pages)
+			l.released = append(l.released, page)
+		}
+	}
+	for held > hot { // KVM reports some pages more than once
+		spend(kvm.NoSlot, 0)
+	}
+	return l.reset()
+}
+
+// reset makes KVM process the released entries.
+func (l *ringLog) reset() error {
 	for tries := 0; l.pendingResets > 0; {
 		n, err := l.vm.ResetDirtyRings()
 		if err != nil {
@@ -141,8 +166,7 @@ func (l *ringLog) release(keep *memory.PageSet) error {
 			return errRing
 		}
 		if l.pendingResets -= n; l.pendingResets > 0 {
-			// KVM was interrupted and may have skipped any of them. They count as dirty until the next capture cools
-			// them.
+			// KVM was interrupted and may have skipped any of them. They count as dirty until the next rearm.
 			for _, p := range l.released {
 				l.unwatched.Add(p/64, 1<<(p%64))
 			}
@@ -159,48 +183,31 @@ func (l *ringLog) harvest(words int) error {
 	return nil
 }
 
-// maxCoolsPerPause bounds the unmap calls in one pause. Each takes a few microseconds, as does the page's next access.
-const maxCoolsPerPause = 32
-
 // rearm makes KVM watch the pages that the guest has written again, except for hot pages.
-func (l *ringLog) rearm(found []dirtyWord, waits bool) error {
+func (l *ringLog) rearm(found []dirtyWord) error {
 	l.hotSet.next()
-	l.cooled = 0
 	for _, w := range found {
-		if w.guest == 0 {
-			continue
+		if w.guest != 0 {
+			l.hotSet.watch(w.word, w.guest, w.zero|^l.unwatched.Word(w.word))
 		}
-		watch := l.hotSet.watch(w.word, w.guest, w.zero)
-		if !waits || l.cooled < maxCoolsPerPause { // the others stay hot until their turn
-			if err := l.cool(w.word, l.unwatched.Word(w.word)&watch); err != nil {
+	}
+	if err := l.release(); err != nil {
+		return err
+	}
+	// Pages are left only if an interrupted reset has wasted their entries. KVM also logs the next access to a page that
+	// is unmapped, even a read.
+	for word := l.unwatched.Next(0); word < l.unwatched.Words(); word = l.unwatched.Next(word + 1) {
+		for pages := l.unwatched.Word(word) &^ l.hotSet.of(word); pages != 0; pages &= pages - 1 {
+			if err := l.unmap(word*64+bits.TrailingZeros64(pages), 1); err != nil {
 				return err
 			}
+			l.unwatched.Remove(word, pages&-pages)
 		}
-		l.unwatched.Add(w.word, w.guest&^watch)
 	}
-	return l.release(l.unwatched)
-}
-
-// cool makes KVM watch hot pages of a word again. They are in no ring, so they are unmapped instead, and KVM logs the
-// guest's next access. That one time, even a read marks the page dirty.
-func (l *ringLog) cool(word int, pages uint64) error {
-	for left := pages; left != 0; l.cooled++ {
-		first := bits.TrailingZeros64(left)
-		n := bits.TrailingZeros64(^(left >> first))
-		if err := l.unmap(word*64+first, n); err != nil {
-			return err
-		}
-		left &^= (1<<n - 1) << first
-	}
-	l.hotSet.clearHistory(word, pages)
-	l.unwatched.Remove(word, pages)
 	return nil
 }
 
-func (l *ringLog) markClean(int, int) error {
-	l.collect()
-	return l.release(nil)
-}
+func (l *ringLog) markClean(int, int) error { return l.restart() }
 
 func (l *ringLog) peek(_, to int) (*memory.PageSet, error) {
 	l.d.Lock()
@@ -212,5 +219,5 @@ func (l *ringLog) peek(_, to int) (*memory.PageSet, error) {
 func (l *ringLog) drainRings() error {
 	l.d.Lock()
 	defer l.d.Unlock()
-	return l.markClean(0, 0)
+	return l.restart()
 }

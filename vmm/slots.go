@@ -1,6 +1,7 @@
 package vmm
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/pollux-ha/pollux/vmm/kvm"
@@ -61,17 +62,18 @@ func setSlot(vm slotMapper, ram *memory.RAM, number int, s memorySlot, logDirty 
 }
 
 // ringMinBytes is the smallest guest that uses dirty rings by default. Bitmaps are read whole in every pause, at a few
-// microseconds per GiB. With rings, watching a hot page again is more expensive (see hotPages).
+// microseconds per GiB.
 var ringMinBytes uint64 = 16<<30 + 1
 
-// ringEntries is the number of pages that a vCPU may dirty before its ring must be collected.
+// ringEntries is the number of pages that a vCPU may dirty before its ring must be collected. The ring also has
+// room for the entries of all hot pages.
 var ringEntries = 1 << 14
 
 // chooseLog selects dirty rings or bitmaps. It must be called before the vCPUs are created.
 func (m *Machine) chooseLog() error {
 	first := kvm.AllWritten
 	if m.cfg.DirtyRings || m.ram.Size() >= ringMinBytes {
-		err := m.vm.UseDirtyRings(ringEntries)
+		err := m.vm.UseDirtyRings(ringEntries + m.cfg.HotPages)
 		if err == nil {
 			first = kvm.NoneWritten
 		} else {
@@ -89,10 +91,11 @@ func (m *Machine) guestLog(d *dirtyLog) guestLog {
 			rings = append(rings, r)
 		}
 	}
+	maxHot := cmp.Or(m.cfg.HotPages, defaultMaxHot)
 	if rings == nil {
-		return newBitmapLog(d, m.vm, m.slots)
+		return newBitmapLog(d, m.vm, m.slots, maxHot)
 	}
-	return newRingLog(d, m.vm, m.ram.Unmap, m.slots, rings)
+	return newRingLog(d, m.vm, m.ram.Unmap, m.slots, rings, min(maxHot, kvm.MaxRingEntries-ringEntries))
 }
 
 // dirtyRingFull drains the rings, so that a vCPU whose ring is full can continue.

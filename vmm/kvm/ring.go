@@ -78,8 +78,13 @@ const (
 	dirtyGFNSize = 16
 	gfnDirty     = 1 << 0 // KVM_DIRTY_GFN_F_DIRTY
 	gfnHarvested = 1 << 1 // KVM_DIRTY_GFN_F_RESET
-	noSlot       = 1<<32 - 1
 )
+
+// NoSlot is a memory slot that does not exist.
+const NoSlot = 1<<32 - 1
+
+// MaxRingEntries is the size of the largest ring (KVM_DIRTY_RING_MAX_ENTRIES).
+const MaxRingEntries = 1 << 16
 
 // DirtyRing returns the vCPU's ring, or nil without VM.UseDirtyRings.
 func (c *VCPU) DirtyRing() *DirtyRing { return c.ring }

@@ -22,19 +22,15 @@ func (r *DirtyRing) Collect(fn func(slot uint32, page uint64)) {
 	}
 }
 
-// Release removes the collected entries from the ring, and returns their number. The next VM.ResetDirtyRings
-// write-protects their pages, except those for which keep returns true. These stay writable and produce no further
-// entries. keep may be nil.
-func (r *DirtyRing) Release(keep func(slot uint32, page uint64) bool) (n int) {
-	for ; r.next < r.seen; r.next++ {
-		e := &r.entries[r.next%len(r.entries)]
-		if keep != nil && keep(e.slot, e.offset) {
-			// KVM reads the slot from the entry (kvm_reset_dirty_gfn), and skips one that doesn't exist. If it
-			// remembered the page itself, it would write-protect it, which is harmless.
-			e.slot = noSlot
-		}
-		atomic.StoreUint32(&e.flags, gfnHarvested)
-		n++
-	}
-	return n
+// Held returns the number of entries that are collected and not released. They take up space in the ring.
+func (r *DirtyRing) Held() int { return r.seen - r.next }
+
+// Release gives up the oldest held entry. The next VM.ResetDirtyRings write-protects the given page, or none for NoSlot.
+// It need not be the page that the entry has reported: KVM keeps no copy, and reads slot and offset from the entry
+// (kvm_dirty_ring_reset in virt/kvm/dirty_ring.c). A page that is never released stays writable, and is not reported again.
+func (r *DirtyRing) Release(slot uint32, page uint64) {
+	e := &r.entries[r.next%len(r.entries)]
+	e.slot, e.offset = slot, page
+	atomic.StoreUint32(&e.flags, gfnHarvested)
+	r.next++
 }
