@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// minCountGap is the shortest interval at which vCPUs count the dirty pages.
-	minCountGap = time.Millisecond
+	// minCountGap is the shortest time from the end of one vCPU's count of dirty pages to the next count. Many vCPUs take
+	// turns at little more than that.
+	minCountGap = 50 * time.Microsecond
 	// countCostRatio is the shortest interval in multiples of a count's duration, which is long for a large guest.
 	countCostRatio = 50
 	// costSamples is how many counts are timed before that applies.
@@ -38,7 +39,7 @@ func (e *Engine) watchSize() {
 	}
 }
 
-// guestBusy is called by a vCPU that has run for some milliseconds. No lock is held.
+// guestBusy is called by each busy vCPU every few milliseconds. No lock is held.
 func (e *Engine) guestBusy() {
 	s := &e.size
 	s.mu.Lock()
@@ -57,7 +58,7 @@ func (e *Engine) guestBusy() {
 	if s.counts++; s.counts == 1 || now-start < s.cost {
 		s.cost = now - start
 	}
-	if s.next = start + minCountGap; s.counts >= costSamples {
+	if s.next = now + minCountGap; s.counts >= costSamples {
 		s.next = max(s.next, start+countCostRatio*s.cost)
 	}
 	if e.core.Captured() == epoch {

@@ -7,54 +7,77 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
 )
 
-// BusySlice is the CPU time that a vCPU uses between two calls of the NotifyBusy callback. The kernel checks CPU timers
-// only on ticks, so it is rounded up to a tick.
-const BusySlice = 4 * time.Millisecond
+const (
+	// BusySlice is the CPU time that one of few vCPUs uses between two calls of the NotifyBusy callback.
+	BusySlice = 4 * time.Millisecond
+	// busyRound is the time in which each of many vCPUs calls it once. That also wakes those that are halted.
+	busyRound = 2 * BusySlice
+)
 
-// busyWatch makes the kernel interrupt a vCPU that has used up BusySlice. This needs no other thread, and costs nothing
-// while the vCPU is halted.
+// busyWatch makes the kernel interrupt each vCPU regularly, which needs no other thread.
+//
+// With few vCPUs the timers count CPU time, which costs nothing while a vCPU is halted. But the kernel checks them only on
+// ticks, and many vCPUs could all use up a slice before the first call. So the timers of many count real time, and take
+// turns: together the vCPUs then run for about two slices between two calls.
 type busyWatch struct {
 	notify atomic.Pointer[func()]
 
-	mu     sync.Mutex // taken after all other locks
-	timers []cpuTimer
+	mu       sync.Mutex // taken after all other locks
+	timers   []kickTimer
+	interval time.Duration
 }
 
-// NotifyBusy makes each vCPU exit the guest and call fn whenever it has run for BusySlice, and sometimes earlier. fn
+// NotifyBusy makes each vCPU exit the guest and call fn regularly while it is busy, and maybe at other times. fn
 // runs with no lock held and must not wait for a pause. It replaces any earlier fn, and nil cancels; a call in progress
 // is not interrupted. The caller may hold any lock.
 func (m *Machine) NotifyBusy(fn func()) {
 	w := &m.busyWatch
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	notify, interval := &fn, BusySlice
 	if fn == nil {
-		notify, interval = nil, 0
+		w.notify.Store(nil)
+	} else {
+		w.notify.Store(&fn)
 	}
-	w.notify.Store(notify)
-	for _, t := range w.timers {
-		t.set(interval)
+	w.setTimers()
+}
+
+// setTimers starts or stops all timers. The caller holds w.mu.
+func (w *busyWatch) setTimers() {
+	interval := w.interval
+	if w.notify.Load() == nil {
+		interval = 0
+	}
+	for i, t := range w.timers {
+		t.set(interval*time.Duration(i+1)/time.Duration(len(w.timers)), interval)
 	}
 }
 
+// manyVCPUs reports whether the vCPUs together can write too much in one BusySlice.
+func (m *Machine) manyVCPUs() bool { return m.cfg.CPUs > 4 }
+
 // add creates a timer for the calling vCPU thread. remove deletes it.
-func (w *busyWatch) add(log *zap.Logger) (remove func()) {
-	t, err := newCPUTimer()
+func (w *busyWatch) add(log *zap.Logger, many bool) (remove func()) {
+	clock, interval := unix.CLOCK_THREAD_CPUTIME_ID, BusySlice
+	if many {
+		clock, interval = unix.CLOCK_MONOTONIC, busyRound
+	}
+	t, err := newKickTimer(clock)
 	if err != nil {
 		log.Warn("a vCPU has no CPU timer, so a burst of memory writes can make a checkpoint larger; raise RLIMIT_SIGPENDING", zap.Error(err))
 		return func() {}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.timers = append(w.timers, t); w.notify.Load() != nil {
-		t.set(BusySlice)
-	}
+	w.timers, w.interval = append(w.timers, t), interval
+	w.setTimers()
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.timers = slices.DeleteFunc(w.timers, func(other cpuTimer) bool { return other == t })
+		w.timers = slices.DeleteFunc(w.timers, func(other kickTimer) bool { return other == t })
 		t.close()
 	}
 }

@@ -89,7 +89,7 @@ type Config struct {
 	PinCPUs bool
 
 	// DirtyRings selects KVM's dirty rings, if available, whatever the guest's size. By default only guests with more
-	// than 16 GiB use them.
+	// than 16 GiB or more than four vCPUs use them.
 	DirtyRings bool
 
 	// HugePages asks the host for 2 MiB pages. If there are none, the machine uses small pages.

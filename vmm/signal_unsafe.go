@@ -63,8 +63,8 @@ func waitSignal(set *unix.Sigset_t, info *siginfo, limit *unix.Timespec) bool {
 	}
 }
 
-// cpuTimer is a POSIX timer that counts a thread's CPU time, and sends that thread kickSignal.
-type cpuTimer int32
+// kickTimer is a POSIX timer that sends kickSignal to one thread.
+type kickTimer int32
 
 // sigevent is struct sigevent on x86-64, and sigevThreadID its SIGEV_THREAD_ID (include/uapi/asm-generic/siginfo.h).
 type sigevent struct {
@@ -75,22 +75,23 @@ type sigevent struct {
 
 const sigevThreadID = 4
 
-// newCPUTimer creates a stopped timer for the calling thread.
-func newCPUTimer() (t cpuTimer, err error) {
+// newKickTimer creates a stopped timer for the calling thread.
+func newKickTimer(clock int) (t kickTimer, err error) {
 	event := sigevent{signo: int32(kickSignal), notify: sigevThreadID, tid: int32(unix.Gettid())}
-	if _, _, e := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_THREAD_CPUTIME_ID, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t))); e != 0 {
+	if _, _, e := unix.Syscall(unix.SYS_TIMER_CREATE, uintptr(clock), uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t))); e != 0 {
 		return 0, fmt.Errorf("timer_create: %w", e)
 	}
 	return t, nil
 }
 
-// set makes the timer periodic; 0 stops it. Any thread may call it. It can't fail while the timer's thread lives.
-func (t cpuTimer) set(interval time.Duration) {
-	every := unix.NsecToTimespec(int64(interval))
-	_, _, _ = unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(t), 0, uintptr(unsafe.Pointer(&unix.ItimerSpec{Interval: every, Value: every})), 0, 0, 0)
+// set makes the timer expire after first, and then periodically; 0 stops it. Any thread may call it. It can't fail while
+// the timer's thread lives.
+func (t kickTimer) set(first, interval time.Duration) {
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(first)), Interval: unix.NsecToTimespec(int64(interval))}
+	_, _, _ = unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(t), 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0)
 }
 
-func (t cpuTimer) close() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(t), 0, 0) }
+func (t kickTimer) close() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(t), 0, 0) }
 
 // offsetIn returns the offset of addr in b, and whether addr is within b.
 func offsetIn(b []byte, addr uint64) (int, bool) {

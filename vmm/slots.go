@@ -72,7 +72,8 @@ var ringEntries = 1 << 14
 // chooseLog selects dirty rings or bitmaps. It must be called before the vCPUs are created.
 func (m *Machine) chooseLog() error {
 	first := kvm.AllWritten
-	if m.cfg.DirtyRings || m.ram.Size() >= ringMinBytes {
+	// The dirty pages of many vCPUs are counted often (see busyWatch), and only rings make that cheap.
+	if m.cfg.DirtyRings || m.ram.Size() >= ringMinBytes || m.manyVCPUs() {
 		err := m.vm.UseDirtyRings(ringEntries + m.cfg.HotPages)
 		if err == nil {
 			first = kvm.NoneWritten

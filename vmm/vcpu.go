@@ -86,7 +86,7 @@ func (v *vcpu) thread(ready chan<- error) {
 		return
 	}
 	m := v.m
-	defer m.busyWatch.add(m.log)()
+	defer m.busyWatch.add(m.log, m.manyVCPUs())()
 	for {
 		switch {
 		case m.attention.Load():
