@@ -153,6 +153,7 @@ func (p *process) load(ctx context.Context, f *os.File) {
 		id = id.AsSnapshot(p.saved.restored)
 	}
 	if err == nil {
+		p.machine.RAM().UseHugePages(true)
 		h, err = memimage.ReadFile(f, p.cfg.MemoryKey, id, p.machine.RAM().Bytes(), progress)
 	}
 	if err == nil {

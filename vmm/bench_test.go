@@ -111,7 +111,7 @@ func benchmarkPause(b *testing.B, cpus, pages int) {
 }
 
 // BenchmarkRecord measures what it costs to begin a record of written pages, and then each first write to a page, with guest memory
-// in pages of 4 KiB and of 2 MiB (write "advise" to shmem_enabled first: memory.RAM.UseHugePages).
+// in pages of 4 KiB and of 2 MiB.
 func BenchmarkRecord(b *testing.B) {
 	for _, huge := range []bool{false, true} {
 		b.Run(fmt.Sprintf("huge=%t", huge), func(b *testing.B) { benchmarkRecord(b, huge) })
@@ -121,8 +121,8 @@ func BenchmarkRecord(b *testing.B) {
 func benchmarkRecord(b *testing.B, huge bool) {
 	const first, pages = guestHeap / memory.PageSize, 128 << 20 / memory.PageSize
 	m := newMachine(b, Config{MemoryBytes: 256 << 20, HugePages: huge})
-	if huge && !m.RAM().MayBeHuge() {
-		b.Skip("this host has no huge pages for guests")
+	if huge {
+		populateHuge(b, m)
 	}
 	load(b, m, writeList(), nil)
 	w := &writer{m: m}

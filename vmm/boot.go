@@ -22,6 +22,7 @@ func (m *Machine) Boot() error {
 			return fmt.Errorf("boot: %w", err)
 		}
 	}
+	m.dirty.choosePageSize()
 	if m.cfg.Firmware != nil {
 		// Only a cold boot does this: as on real hardware, a reset keeps the installed firmware.
 		if err := m.prepareFirmware(); err != nil {

@@ -23,6 +23,9 @@ func capturesRecoverFromABurst(t *testing.T, huge bool) {
 	const first, burst = guestHeap / memory.PageSize, 8192
 	c, done := NewCapture(2*burst), make(chan error)
 	m := newMachine(t, Config{MemoryBytes: 128 << 20, HotPages: burst, HugePages: huge, OnPause: func(p *Pause) bool { done <- p.Capture(c); return true }})
+	if huge {
+		populateHuge(t, m)
+	}
 	load(t, m, writeList(), nil)
 	if err := m.ForgetDirty(); err != nil {
 		t.Fatal(err)

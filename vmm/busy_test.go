@@ -120,8 +120,8 @@ func writesBetweenCounts(b *testing.B, cpus int) (most int) {
 	return most
 }
 
-// BenchmarkSleepingVCPUs measures what NotifyBusy costs while vCPUs sleep.
-func BenchmarkSleepingVCPUs(b *testing.B) {
+// BenchmarkIdleCounts measures what NotifyBusy costs while vCPUs sleep.
+func BenchmarkIdleCounts(b *testing.B) {
 	m := newMachine(b, Config{CPUs: 32})
 	load(b, m, countCode, nil)
 	if err := errors.Join(m.vcpus[0].kvm.SetMPState(kvm.MPHalted), m.ForgetDirty()); err != nil {

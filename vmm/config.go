@@ -92,7 +92,8 @@ type Config struct {
 	// than 16 GiB or more than four vCPUs use them.
 	DirtyRings bool
 
-	// HugePages asks the host for 2 MiB pages. If there are none, the machine uses small pages.
+	// HugePages asks the host for 2 MiB pages while the guest runs without dirty logging. If there are none, the machine
+	// uses small pages.
 	HugePages bool
 	// HotPages limits the frequently written pages that are not write-protected, and count as dirty in each capture; 0:
 	// the default.

@@ -142,8 +142,8 @@ type DataPlane struct {
 	FirstUser uint32 `toml:"first_user"`
 	// Strict kills a process at any system call that is not on the allowlist. Otherwise the call fails.
 	Strict bool `toml:"strict"`
-	// HugePages asks the kernel for guest memory in pages of 2 MiB.
-	HugePages bool `toml:"huge_pages"`
+	// HugePages asks the kernel for guest memory in pages of 2 MiB. Nil means true.
+	HugePages *bool `toml:"huge_pages,omitempty"`
 	// DeltaCacheMiB limits the delta cache of each guest that runs here. 0 scales it with the guest's size.
 	DeltaCacheMiB int `toml:"delta_cache_mib,omitempty"`
 	// JournalBytes is the size of each guest's disk journal. 0 means the default.
@@ -152,6 +152,9 @@ type DataPlane struct {
 	// clean reboot.
 	TrustBlockDevices bool `toml:"trust_block_devices,omitempty"`
 }
+
+// UsesHugePages returns HugePages or its default.
+func (d DataPlane) UsesHugePages() bool { return d.HugePages == nil || *d.HugePages }
 
 // Timeouts are all optional. No timeout decides anything: each only triggers a request.
 type Timeouts struct {
@@ -259,6 +262,7 @@ func (c Config) WithDefaults() Config {
 	str(&c.SysDir, "/sys")
 	str(&c.Log.Level, "info")
 	str(&c.DataPlane.Confine, DefaultConfine)
+	c.DataPlane.HugePages = new(c.DataPlane.UsesHugePages())
 	if c.DataPlane.FirstUser == 0 {
 		c.DataPlane.FirstUser = DefaultFirstUser
 	}

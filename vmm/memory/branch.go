@@ -75,7 +75,6 @@ func (r *RAM) SplitImage() error {
 	if err != nil {
 		return fmt.Errorf("map %d bytes of guest memory a second time: %w", len(r.mem), err)
 	}
-	r.adviseHuge(image)
 	r.image.Store(&image)
 	return nil
 }

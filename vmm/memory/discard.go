@@ -40,6 +40,9 @@ func (r *RAM) discard(off, n uint64) error {
 	if err := r.clearReplaced(off, n); err != nil {
 		return err
 	}
+	if off%hugePageSize != 0 || n%hugePageSize != 0 {
+		r.setFragmented(true)
+	}
 	if err := unix.Fallocate(r.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n)); err != nil {
 		return fmt.Errorf("return %d bytes of guest memory to the host: %w", n, err)
 	}
@@ -95,6 +98,11 @@ func (r *RAM) Clear(from, pages int) (next int, err error) {
 			return next, err
 		}
 		next = end
+	}
+	if next == r.Pages() {
+		r.repairMu.Lock()
+		defer r.repairMu.Unlock()
+		r.setFragmented(false)
 	}
 	return next, nil
 }

@@ -1,52 +1,91 @@
 package memory
 
 import (
+	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
-	"regexp"
 
 	"golang.org/x/sys/unix"
 )
 
-// sharedHugePages is the sysfs setting for huge pages in shared memory (Documentation/admin-guide/mm/transhuge.rst).
-const sharedHugePages = "/sys/kernel/mm/transparent_hugepage/shmem_enabled"
+const (
+	hugePageSize = 2 << 20
+	// hugePageSetting is the host's policy for transparent huge pages (Documentation/admin-guide/mm/transhuge.rst).
+	hugePageSetting = "/sys/kernel/mm/transparent_hugepage/enabled"
+)
 
-var chosen = regexp.MustCompile(`\[(\w+)\]`)
-
-// hugePageSetting returns the selected value of sharedHugePages, or "never" if the kernel has no such setting.
-func hugePageSetting() string {
-	have, err := os.ReadFile(sharedHugePages)
-	if found := chosen.FindSubmatch(have); err == nil && found != nil {
-		return string(found[1])
-	}
-	return "never"
+// hugePages decides whether the kernel is advised to use 2 MiB pages. Other code need not know: the kernel splits a huge
+// page if a part of it is discarded, replaced or damaged. It is guarded by RAM.repairMu.
+type hugePages struct {
+	possible   bool // the RAM is from NewHuge
+	wanted     bool
+	fragmented bool // a part of a huge page was discarded, and khugepaged would fill the hole again
+	advised    bool
 }
 
-// UseHugePages asks the kernel to use 2 MiB pages from now on, where available. This is transparent to other code: the
-// kernel splits a huge page if a part of it is discarded or replaced.
-func (r *RAM) UseHugePages() error {
-	if have := hugePageSetting(); have == "never" || have == "deny" {
-		return fmt.Errorf("this host has no huge pages for guests: write \"advise\" to %s, before a guest's process starts", sharedHugePages)
+// NewHuge is New for memory that can have transparent huge pages (see UseHugePages). It needs the right to mount.
+func NewHuge(size uint64) (*RAM, error) {
+	if setting, err := os.ReadFile(hugePageSetting); err != nil || bytes.Contains(setting, []byte("[never]")) {
+		return nil, errors.New("transparent huge pages are off in " + hugePageSetting)
 	}
-	if err := unix.Madvise(r.mem, unix.MADV_HUGEPAGE); err != nil {
-		return fmt.Errorf("ask for huge pages: %w", err)
+	r, err := allocate(size, createHugeFile)
+	if err == nil {
+		r.huge.possible = true
 	}
-	r.hugeRequested = true
-	return nil
+	return r, err
 }
 
-// adviseHuge applies an earlier UseHugePages to a new mapping.
-func (r *RAM) adviseHuge(view []byte) {
-	if r.hugeRequested {
-		_ = unix.Madvise(view, unix.MADV_HUGEPAGE) // it worked before, and small pages are acceptable
+// createHugeFile is like memfd_create. A memfd has huge pages only if shmem_enabled allows that for the whole host, which
+// by default it does not. So this file is in a tmpfs of its own, which is attached nowhere and ends with the file.
+func createHugeFile(name string) (int, error) {
+	fs, err := unix.Fsopen("tmpfs", unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return 0, fmt.Errorf("open a tmpfs: %w", err)
 	}
+	defer unix.Close(fs)
+	const unlimited = "0"
+	if err := cmp.Or(unix.FsconfigSetString(fs, "huge", "advise"), unix.FsconfigSetString(fs, "size", unlimited), unix.FsconfigCreate(fs)); err != nil {
+		return 0, fmt.Errorf("configure a tmpfs: %w", err)
+	}
+	root, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_NOEXEC)
+	if err != nil {
+		return 0, fmt.Errorf("mount a tmpfs: %w", err)
+	}
+	defer unix.Close(root)
+	name = "memfd:" + name // so /proc shows guest memory under one name
+	fd, err := unix.Openat(root, name, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return 0, err
+	}
+	_ = unix.Unlinkat(root, name, 0) // nobody can reach it anyway
+	return fd, nil
 }
 
-// MayBeHuge reports whether the kernel may use huge pages for this memory, on request or by default.
-func (r *RAM) MayBeHuge() bool {
-	switch hugePageSetting() {
-	case "always", "within_size", "force":
-		return true
+// UseHugePages sets whether the guest's view is populated with 2 MiB pages from now on, where the host has them. Pages
+// that exist keep their size. It does nothing unless the RAM is from NewHuge. Once a part of a huge page has been
+// discarded, as by a balloon, new pages are small until Clear has reached the end of memory.
+func (r *RAM) UseHugePages(use bool) {
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
+	r.huge.wanted = use
+	r.adviseHuge()
+}
+
+// setFragmented sets hugePages.fragmented. The caller holds r.repairMu.
+func (r *RAM) setFragmented(is bool) {
+	r.huge.fragmented = is
+	r.adviseHuge()
+}
+
+func (r *RAM) adviseHuge() {
+	h := &r.huge
+	use, advice := h.possible && h.wanted && !h.fragmented, unix.MADV_NOHUGEPAGE
+	if use {
+		advice = unix.MADV_HUGEPAGE
 	}
-	return r.hugeRequested
+	if use != h.advised && unix.Madvise(r.mem, advice) == nil { // either size works
+		h.advised = use
+	}
 }

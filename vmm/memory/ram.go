@@ -1,4 +1,4 @@
-// Package memory holds a guest's RAM: a memfd that the guest sees as one or two regions (below and above the hole under
+// Package memory holds a guest's RAM: a file in memory that the guest sees as one or two regions (below and above the hole under
 // 4 GiB), and a bitmap of the pages that the VMM itself has written. KVM's dirty log does not see those writes (virtio
 // DMA), so every write by the VMM to guest memory must go through this package.
 package memory
@@ -50,31 +50,35 @@ type RAM struct {
 	dirty   *atomicPageSet  // written by the VMM since the last HarvestDirty
 	zeroed  []atomic.Uint64 // dirty pages that were discarded and not written by the VMM since; one bit per page
 
-	hugeRequested bool // whether UseHugePages was called
-	immovable     bool // moveTables has failed
+	immovable bool // moveTables has failed
 
 	repairMu sync.Mutex
 	replaced map[int]bool // pages backed by their own memfd
 	damaged  map[int]bool // pages that can't be read
 	uffd     int          // the userfaultfd of Poison; 0: none
 	branch   *branch      // nil outside a branch
+	huge     hugePages
 
 	onDamage func(page int) error // set by OnDamage; nil if damaged pages can't be repaired
 }
 
 // New allocates size bytes of RAM, zeroed and not yet populated. size is rounded up to a page.
 func New(size uint64) (*RAM, error) {
+	return allocate(size, func(name string) (int, error) { return unix.MemfdCreate(name, unix.MFD_CLOEXEC) })
+}
+
+func allocate(size uint64, create func(name string) (fd int, err error)) (*RAM, error) {
 	if size < MinSize || size > MaxSize {
 		return nil, fmt.Errorf("guest memory of %d bytes: must be between 1 MiB and 4 TiB", size)
 	}
 	size = (size + PageSize - 1) &^ (PageSize - 1)
-	fd, err := unix.MemfdCreate("pollux-guest-ram", unix.MFD_CLOEXEC)
+	fd, err := create("pollux-guest-ram")
 	if err != nil {
-		return nil, fmt.Errorf("create the memfd for guest memory: %w", err)
+		return nil, fmt.Errorf("create the file for guest memory: %w", err)
 	}
 	if err := unix.Ftruncate(fd, int64(size)); err != nil {
 		unix.Close(fd)
-		return nil, fmt.Errorf("size the memfd for guest memory to %d bytes: %w", size, err)
+		return nil, fmt.Errorf("size the file for guest memory to %d bytes: %w", size, err)
 	}
 	mem, err := unix.Mmap(fd, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_NORESERVE)
 	if err != nil {

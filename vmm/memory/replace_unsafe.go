@@ -78,8 +78,6 @@ func (r *RAM) remap(how int) error {
 	if _, err := unix.MmapPtr(r.fd, 0, unsafe.Pointer(&r.mem[0]), uintptr(len(r.mem)), unix.PROT_READ|unix.PROT_WRITE, how|unix.MAP_FIXED|unix.MAP_NORESERVE); err != nil {
 		return fmt.Errorf("map %d bytes of guest memory again: %w", len(r.mem), err)
 	}
-	if how == unix.MAP_SHARED {
-		r.adviseHuge(r.mem)
-	}
+	r.huge.advised = false // the advice has gone with the old mapping
 	return nil
 }

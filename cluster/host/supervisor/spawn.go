@@ -66,7 +66,7 @@ func (h *Host) spawn(a raftstate.Assignment, preseed bool, resumes raftstate.Ter
 		StreamListen: net.JoinHostPort(h.Config.ReplicationAddress, "0"),
 		PKI:          h.Config.PKIDir(), EventLog: h.Config.EventLog(), ConsoleLog: disks.ConsoleLog(dir),
 		Timeouts: ipc.ProcessTimeouts{Silence: t.Silence.D(), Heartbeat: t.StreamHeartbeat.D()},
-		Cluster:  h.cluster, HugePages: h.Config.DataPlane.HugePages, CachePages: h.Config.DataPlane.DeltaCacheMiB * ipc.PagesPerMiB,
+		Cluster:  h.cluster, HugePages: h.Config.DataPlane.UsesHugePages(), CachePages: h.Config.DataPlane.DeltaCacheMiB * ipc.PagesPerMiB,
 		JournalBytes: h.Config.DataPlane.JournalBytes, TrustDevices: h.Config.DataPlane.TrustBlockDevices,
 	}
 	for i, address := range h.Config.ReplicationAddresses {
