@@ -129,3 +129,28 @@ func BenchmarkPageSize(b *testing.B) {
 		})
 	}
 }
+
+// An error in a huge page costs only 4 KiB. It is reported whether or not the guest uses that page.
+func TestAnErrorInAHugePage(t *testing.T) {
+	faults := make(chan MemoryFault, 16)
+	m := newMachine(t, Config{HugePages: true, OnMemoryFault: func(f MemoryFault) { faults <- f }})
+	populateHuge(t, m)
+	load(t, m, countCode, nil)
+	start(t, m)
+	for _, page := range []int{guestHeap/memory.PageSize + 7, guestData / memory.PageSize} { // unused, and used
+		m.ram.Page(page + 1)[0], m.ram.Page(page)[64] = 1, 1
+		breakPage(t, m.ram.Page(page))
+		eventually(t, "the damage is reported", func() bool { return len(faults) > 0 })
+		if f := <-faults; f.Page != page {
+			t.Fatalf("page %d is damaged, and %+v is reported", page, f)
+		}
+		if err := m.Heal(page, make([]byte, memory.PageSize)); err != nil {
+			t.Fatal(err)
+		}
+		at := m.peek(guestData)
+		eventually(t, "the guest goes on", func() bool { return m.peek(guestData) > at })
+		if m.ram.Page(page + 1)[0] != 1 {
+			t.Errorf("page %d is lost too", page+1)
+		}
+	}
+}

@@ -142,21 +142,12 @@ func breakPage(t *testing.T, page []byte) {
 }
 
 // The same with a page that the kernel itself takes for broken.
-func TestSentryIsNotifiedOfARealPage(t *testing.T) { sentryIsNotifiedOfARealPage(t, memory.New) }
-
-// The kernel splits a huge page, so only the broken part is lost.
-func TestSentryIsNotifiedOfAPartOfAHugePage(t *testing.T) {
-	needHugePages(t)
-	sentryIsNotifiedOfARealPage(t, memory.NewHuge)
-}
-
-func sentryIsNotifiedOfARealPage(t *testing.T, newRAM func(uint64) (*memory.RAM, error)) {
-	ram, err := newRAM(hugePage)
+func TestSentryIsNotifiedOfARealPage(t *testing.T) {
+	ram, err := memory.New(memory.MinSize)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ram.Close()
-	ram.UseHugePages(true)
 	received := make(chan uint64, 10)
 	s, err := startSentry(func(addr uint64) { received <- addr })
 	if err != nil {
@@ -164,8 +155,7 @@ func sentryIsNotifiedOfARealPage(t *testing.T, newRAM func(uint64) (*memory.RAM,
 	}
 	defer s.close()
 	const page = 7
-	ram.Page(page)[0], ram.Page(page + 1)[0] = 1, 2
-	t.Logf("%d pages are populated", ram.UsedPages())
+	ram.Page(page)[0] = 1
 	breakPage(t, ram.Page(page))
 	select {
 	case addr := <-received:
@@ -186,9 +176,6 @@ func sentryIsNotifiedOfARealPage(t *testing.T, newRAM func(uint64) (*memory.RAM,
 	}
 	if got := ram.Page(page)[0]; got != 1 {
 		t.Errorf("the repaired page holds %d", got)
-	}
-	if err := ram.TryReadPage(page+1, b[:]); err != nil || b[0] != 2 {
-		t.Errorf("the next page holds %d: %v", b[0], err)
 	}
 }
 

@@ -188,7 +188,7 @@ func checkConfined(t *testing.T, proc, foreign, lab, host string) {
 		t.Errorf("%s: it sees %d files: %v", proc, seen, err)
 	}
 	// And all that it has open: devices, sockets, its own files, and how long its own threads wait for a CPU.
-	times, err := regexp.Compile(`^(/proc)?/` + pid + `/task/[0-9]+/schedstat$`)
+	times, err := regexp.Compile(`^(/proc)?/(meminfo|` + pid + `/task/[0-9]+/schedstat)$`)
 	if err != nil || pid == "" {
 		t.Fatalf("%s: it has the number %q: %v", proc, pid, err)
 	}

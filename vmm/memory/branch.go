@@ -40,6 +40,9 @@ func (i Image) Page(index int) []byte {
 	return (*i.r.image.Load())[index*PageSize : (index+1)*PageSize : (index+1)*PageSize]
 }
 
+// Readable is RAM.Readable.
+func (i Image) Readable(page int) bool { return !guardedLoad(&i.Page(page)[0]).In(i.Page(page)) }
+
 // Replace is RAM.Replace.
 func (i Image) Replace(index int, data []byte) error { return i.r.Replace(index, data) }
 

@@ -30,6 +30,11 @@ func NewHuge(size uint64) (*RAM, error) {
 	if setting, err := os.ReadFile(hugePageSetting); err != nil || bytes.Contains(setting, []byte("[never]")) {
 		return nil, errors.New("transparent huge pages are off in " + hugePageSetting)
 	}
+	// Before Linux 5.17, a damaged part of a huge page silently becomes zeros. Vendors backport much, so this asks for a
+	// later feature of the same code, and not for the version.
+	if _, _, e := unix.Syscall(unix.SYS_MADVISE, 0, 0, unix.MADV_COLLAPSE); e != 0 {
+		return nil, errors.New("memory errors in huge pages may go unnoticed before Linux 6.1")
+	}
 	r, err := allocate(size, createHugeFile)
 	if err == nil {
 		r.huge.possible = true
