@@ -23,6 +23,7 @@ type crew struct {
 func (m *Machine) arrive(v *vcpu) (leads bool) {
 	c := &m.gate.crew
 	release, task := c.releases.Load(), c.tasks.Load() // neither changes until all have arrived
+	spin := m.gate.saveOnArrival.Load() && m.spin      // only in a pause do orders follow each other closely
 	if int(c.arrived.Add(1)) == len(m.vcpus) {
 		return true
 	}
@@ -43,7 +44,7 @@ func (m *Machine) arrive(v *vcpu) (leads bool) {
 			m.gate.Unlock()
 		}
 		m.help()
-		c.orders.await(seen, m.spin)
+		c.orders.await(seen, spin)
 	}
 }
 
