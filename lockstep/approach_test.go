@@ -25,7 +25,7 @@ func TestResumeInParts(t *testing.T) {
 			t.Errorf("%d pages are copied in one pause, %d may be", b.m.largest, b.e.cfg.DirtyBudget)
 		}
 		if b.r.fills != 1 || b.r.resumes == 0 {
-			t.Errorf("%d syncs, %d resumptions", b.r.syncs, b.r.resumes)
+			t.Errorf("%d syncs, %d resumptions", b.r.fills, b.r.resumes)
 		}
 		b.close()
 	})
