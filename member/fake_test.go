@@ -50,6 +50,10 @@ func TestMain(m *testing.M) {
 		fakeFileReader()
 		return
 	}
+	if len(os.Args) == 3 && os.Args[1] == slowKillArg {
+		killSlowly(os.Args[2])
+		return
+	}
 	if len(os.Args) == 4 && os.Args[1] == daemonArg {
 		os.Exit(runDaemon(os.Args[2], os.Args[3]))
 	}

@@ -16,7 +16,7 @@ func (d *Daemon) activeProcesses(ctx context.Context, host string) (all []raftst
 		return nil, err
 	}
 	for _, p := range info.Processes {
-		if p.Status == nil || p.Status.Role == ipc.RolePrimary {
+		if !p.Stopped && (p.Status == nil || p.Status.Role == ipc.RolePrimary) {
 			all = append(all, p.ProcessID)
 		}
 	}

@@ -21,6 +21,8 @@ type ProcessInfo struct {
 	Address        string              `json:"address"`        // of its checkpoint stream
 	ExtraAddresses []string            `json:"also,omitempty"` // its addresses on further links
 	Status         *ipc.Status         `json:"status,omitempty"`
+	// Stopped is true if its vCPUs and output have provably stopped, whatever Status says, and it is only exiting.
+	Stopped bool `json:"stopped,omitempty"`
 	// Outdated is true if its binary has been replaced since it started.
 	Outdated bool `json:"outdated,omitempty"`
 	// SupportsPreseed is true if it supports ipc.CommandPreseed. Before level 3 it may not.

@@ -6,7 +6,7 @@ import (
 
 // feedWatchdog notifies the watchdog that the supervisor's loop has completed a pass. A guest needs the watchdog while
 // its peer relies on a silent primary being dead. That includes a guest that has failed over while its process here has
-// not stopped. No host is reset for a trial, or for an injected hang.
+// not stopped. No host is reset for a trial, an injected hang or a slow exit.
 func (k *Supervisor) feedWatchdog() {
 	if k.host.Watchdog == nil || k.host.node.Load() == nil { // before Start it is unknown which guests need it
 		return
@@ -19,7 +19,7 @@ func (k *Supervisor) feedWatchdog() {
 	for _, p := range k.Processes() {
 		_, s, reported := p.LastReport()
 		acts := reported && s.Role == ipc.RolePrimary || exists && a.Runs() && a.Primary == p.ProcessID
-		if acts && (!exists || len(a.Spec.Hosts) > 1) {
+		if acts && (!exists || len(a.Spec.Hosts) > 1) && !p.Stopped() {
 			needed, signOfLife = true, p.SignOfLife()
 		}
 	}

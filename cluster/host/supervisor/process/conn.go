@@ -30,6 +30,11 @@ func (p *Process) connectLoop(ctx context.Context) {
 		default:
 		}
 		c, err := net.Dial("unix", strings.TrimSuffix(p.path, configSuffix)+socketSuffix)
+		p.mu.Lock()
+		if err == nil || errors.Is(err, syscall.ECONNREFUSED) { // a missing file proves nothing: run_dir may have been emptied
+			p.controlClosed = err != nil
+		}
+		p.mu.Unlock()
 		if err == nil {
 			p.serveConn(ctx, c)
 		} else if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ECONNREFUSED) {

@@ -60,6 +60,8 @@ type Process struct {
 	// protected is true once it has been part of a protected pair.
 	protected bool
 	conn      *ipc.Conn
+	// controlClosed is true if its control socket exists, but refuses connections.
+	controlClosed bool
 	// State to send to the process. Only the newest assignment and peer are kept.
 	assignment      *raftstate.Assignment
 	peer            *ipc.Peer
