@@ -62,7 +62,7 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qu
 		default: // the probe hangs; a late result is ignored
 		}
 		step("processor", hostrules.AreaCPU, checkTimeout, func(context.Context) ([]qualify.Check, error) {
-			return s.cpu(p, hypervisor, k).Checks(), nil
+			return append(s.cpu(p, hypervisor, k).Checks(), s.latency(hypervisor, k.Module).Checks()...), nil
 		})
 	}
 	step("memory", hostrules.AreaMemory, checkTimeout, func(context.Context) ([]qualify.Check, error) {
