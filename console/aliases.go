@@ -47,6 +47,7 @@ type (
 	GuestFileInfo     = hostinfo.GuestFile
 	GuestFileType     = hostinfo.FileType
 	GuestStorage      = hostinfo.GuestStorage
+	PortTest          = hostinfo.PortTest
 	HostClock         = hostinfo.Clock
 	HostEncryptionKey = hostinfo.EncryptionKey
 	HostHardware      = hostinfo.Machine

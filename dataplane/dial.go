@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/portrange"
 	"github.com/pollux-ha/pollux/lockstep"
 )
 
@@ -41,13 +42,21 @@ func setOption(c syscall.RawConn, level, option, value int) error {
 	return err
 }
 
-// listenStream listens on an address, even if this host does not currently have it.
-func listenStream(address string) (net.Listener, error) {
+// listenStream listens on one of the ports at an address, even if this host does not currently have it.
+func listenStream(address string, ports portrange.Range) (net.Listener, error) {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
 	l := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		return errors.Join(streamSocket(c), setOption(c, unix.IPPROTO_IP, unix.IP_FREEBIND, 1)) // also covers IPv6
 	}}
 	l.SetMultipathTCP(false) // the primary chooses the links, and the listening process must use only plain TCP
-	return l.Listen(context.Background(), "tcp", address)
+	listener, err := ports.Listen(l, host)
+	if errors.Is(err, portrange.ErrExhausted) {
+		err = fmt.Errorf("%w: widen replication_ports in the host's configuration and firewall, or stop what holds them (`ss -ltnp`)", err)
+	}
+	return listener, err
 }
 
 // dial opens a connection to the peer.

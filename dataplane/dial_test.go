@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/portrange"
 	"github.com/pollux-ha/pollux/lockstep"
 )
 
@@ -38,7 +39,7 @@ func segment(t *testing.T, c net.Conn) int {
 func TestSeveralLinks(t *testing.T) {
 	_, id := founded(t)
 	called := make(keeping, 1)
-	s, err := listenStreams("127.0.0.1:0", []string{"127.0.0.2:0", "192.0.2.77:0"}, id, called, new(linkSockets), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", []string{"127.0.0.2:0", "192.0.2.77:0"}, portrange.Range{}, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
+	"github.com/pollux-ha/pollux/internal/portrange"
 	"github.com/pollux-ha/pollux/lockstep"
 )
 
@@ -20,7 +21,7 @@ func TestTheOnlyLinkComesLater(t *testing.T) {
 	uplinktest.Must(t, netlink.LinkSetUp(uplinktest.Find(t, "lo")))
 	_, id := founded(t)
 	called := make(keeping, 1)
-	s, err := listenStreams("192.0.2.77:0", nil, id, called, new(linkSockets), zap.NewNop())
+	s, err := listenStreams("192.0.2.77:0", nil, portrange.Range{}, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/portrange"
 	"github.com/pollux-ha/pollux/internal/socket"
 	"github.com/pollux-ha/pollux/lockstep"
 )
@@ -33,7 +34,7 @@ func newLinkedPair(t *testing.T) *linkedPair {
 	for _, p := range []**process{&l.near, &l.far} {
 		*p = &process{identity: id}
 		var err error
-		if (*p).streams, err = listenStreams("127.0.0.1:0", []string{"127.0.0.2:0"}, id, l.called, &(*p).links, zap.NewNop()); err != nil {
+		if (*p).streams, err = listenStreams("127.0.0.1:0", []string{"127.0.0.2:0"}, portrange.Range{}, id, l.called, &(*p).links, zap.NewNop()); err != nil {
 			t.Fatal(err)
 		}
 		(*p).streams.run()

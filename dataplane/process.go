@@ -256,7 +256,7 @@ func (p *process) listen(undo *[]func()) error {
 	if p.cfg.StreamListen == "" {
 		return nil
 	}
-	if p.streams, err = listenStreams(p.cfg.StreamListen, p.cfg.ExtraStreamListen, p.identity, p.roles.Side(), &p.links, p.log.Named("stream")); err != nil {
+	if p.streams, err = listenStreams(p.cfg.StreamListen, p.cfg.ExtraStreamListen, p.cfg.StreamPorts, p.identity, p.roles.Side(), &p.links, p.log.Named("stream")); err != nil {
 		return err
 	}
 	*undo = append(*undo, func() { p.streams.close() })
@@ -314,7 +314,7 @@ func (p *process) finish(code int) {
 	}
 	p.roles.Close()
 	p.watchers.Wait()
-	p.control.close()
+	p.control.close() // spares the host from fencing, so it must follow roles.Stop and precede the slow machine.Close
 	p.backups.close()
 	p.preseeder.close()
 	if p.agent != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/connlimit"
+	"github.com/pollux-ha/pollux/internal/portrange"
 )
 
 // handshakeTimeout bounds a TLS handshake.
@@ -50,13 +51,13 @@ type streams struct {
 
 // listenStreams listens on every link's address, even one that this host does not currently have: an interface without
 // carrier may have lost it, and the guest must still start. Streams are accepted as soon as the address returns.
-func listenStreams(address string, extra []string, id *pki.Identity, s server, w *linkSockets, log *zap.Logger) (*streams, error) {
+func listenStreams(address string, extra []string, ports portrange.Range, id *pki.Identity, s server, w *linkSockets, log *zap.Logger) (*streams, error) {
 	if id == nil {
 		return nil, errors.New("a checkpoint stream needs certificates: pki is empty")
 	}
 	var listeners []net.Listener
 	for _, a := range append([]string{address}, extra...) {
-		l, err := listenStream(a)
+		l, err := listenStream(a, ports)
 		if err != nil {
 			for _, l := range listeners {
 				l.Close()

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/portrange"
 )
 
 // founded is the directory and the identity of host "a", in a cluster of its own.
@@ -38,7 +39,7 @@ func (c callers) Serve(conn net.Conn, host string) {
 func TestUnauthenticatedClientsKeepNoPeerOut(t *testing.T) {
 	_, id := founded(t)
 	called := make(callers)
-	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(linkSockets), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", nil, portrange.Range{}, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/portrange"
 )
 
 // A checkpoint stream is TLS 1.3, between members, and of no other protocol.
@@ -27,7 +28,7 @@ func TestStreamsAreTLS13(t *testing.T) {
 		t.Fatal(err)
 	}
 	called := make(callers, 100)
-	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(linkSockets), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", nil, portrange.Range{}, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func (r reader) Serve(conn net.Conn, _ string) {
 func TestTheStreamOfARevokedHost(t *testing.T) {
 	dir, id := founded(t)
 	r := reader{began: make(chan error, 1), ended: make(chan error, 1)}
-	s, err := listenStreams("127.0.0.1:0", nil, id, r, new(linkSockets), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", nil, portrange.Range{}, id, r, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

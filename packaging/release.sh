@@ -33,6 +33,7 @@ mkdir -p "$root/usr/bin" "$root/usr/lib/systemd/system" "$root/usr/share/man/man
 
 install -m 755 "$PROGRAM" "$root/usr/bin/pollux"
 install -m 644 packaging/pollux.service "$root/usr/lib/systemd/system/"
+install -D -m 644 packaging/firewalld.xml "$root/usr/lib/firewalld/services/pollux.xml"
 for target in poweroff reboot; do
 	install -D -m 644 packaging/shutdown.conf "$root/usr/lib/systemd/system/$target.target.d/pollux.conf"
 done

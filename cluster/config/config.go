@@ -43,6 +43,9 @@ type Config struct {
 	// ReplicationAddresses is the same for several links between the hosts, the preferred one first. Each of the two
 	// fields defaults from the other.
 	ReplicationAddresses []string `toml:"replication_addresses"`
+	// ReplicationPorts is the range of TCP ports, like "28500-28999", of which each guest process takes one on each of
+	// those addresses.
+	ReplicationPorts string `toml:"replication_ports"`
 	// APIAddress is where the API is served over TLS to authenticated users. If it is empty, only the Unix socket
 	// serves it.
 	APIAddress string `toml:"api_address"`
@@ -259,6 +262,7 @@ func (c Config) WithDefaults() Config {
 	}
 	str(&c.StateDir, DefaultStateDir)
 	str(&c.RunDir, DefaultRunDir)
+	str(&c.ReplicationPorts, DefaultReplicationPorts)
 	str(&c.SysDir, "/sys")
 	str(&c.Log.Level, "info")
 	str(&c.DataPlane.Confine, DefaultConfine)
@@ -320,7 +324,7 @@ func (c Config) Validate() error {
 		need(!samePort(pair[0].address, pair[1].address), "%s = %q is also used for %s: use a separate port for each", pair[0].key, pair[0].address, pair[1].key)
 	}
 	if c.ReplicationAddress != "" {
-		need(net.ParseIP(c.ReplicationAddress) != nil, "replication_address = %q: specify an IP address without a port; each guest's process picks a free port", c.ReplicationAddress)
+		need(net.ParseIP(c.ReplicationAddress) != nil, "replication_address = %q: specify an IP address without a port; the ports are set by replication_ports", c.ReplicationAddress)
 	}
 	if n := len(c.ReplicationAddresses); n > 0 {
 		need(c.ReplicationAddress == c.ReplicationAddresses[0], "replication_address and replication_addresses are both set: remove one")
@@ -366,7 +370,7 @@ func (c Config) Validate() error {
 		"timeouts.raft_lease = %q must be between 5ms and raft_heartbeat (%v)", t.RaftLease, t.RaftHeartbeat)
 	need(t.Silence == 0 || t.StreamHeartbeat == 0 || t.Silence >= 2*t.StreamHeartbeat,
 		"timeouts.silence = %q must be at least twice stream_heartbeat (%v)", t.Silence, t.StreamHeartbeat)
-	errs = append(errs, c.validateAPI(), c.validateStorage(), c.Files.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate(), c.Placement.validate())
+	errs = append(errs, c.validatePorts(), c.validateAPI(), c.validateStorage(), c.Files.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate(), c.Placement.validate())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

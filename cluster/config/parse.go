@@ -30,7 +30,7 @@ func Parse(b []byte) (*Config, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	misplaced := misplacedKeys(file)
-	c.Warnings = slices.Concat(units, misplaced, c.invalidBridges(), c.ineffectiveSettings(), c.unusualDurations())
+	c.Warnings = slices.Concat(units, misplaced, c.invalidBridges(), c.sharedPorts(), c.ineffectiveSettings(), c.unusualDurations())
 	c = c.WithDefaults()
 	if err := c.Validate(); err != nil {
 		if len(misplaced) > 0 { // they may be the cause

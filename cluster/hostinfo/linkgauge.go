@@ -16,4 +16,18 @@ type LinkGauge struct {
 	// OutBytes and InBytes are the throughput in bytes per second.
 	OutBytes float64 `json:"out_bytes_per_second"`
 	InBytes  float64 `json:"in_bytes_per_second"`
+	// Ports has a test of each host's replication_ports. It is empty if a host runs an earlier version.
+	Ports []PortTest `json:"ports,omitempty"`
+}
+
+// PortTest is the result of connecting to a host's replication_ports from the other end of a link.
+type PortTest struct {
+	Host  string `json:"host"`  // the one that listens
+	Range string `json:"range"` // its replication_ports
+	// Tried are the lowest and highest free port of the range.
+	Tried []int `json:"tried,omitempty"`
+	// Blocked are the tried ports that could not be reached.
+	Blocked []int `json:"blocked,omitempty"`
+	// Problem is why the host could not listen.
+	Problem string `json:"problem,omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/portrange"
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
@@ -57,7 +58,9 @@ type ProcessConfig struct {
 	AgentSocket string `json:"agent_socket,omitempty"`
 	// Cluster is the cluster's ID. It distinguishes guests of the same name in different clusters.
 	Cluster string `json:"cluster,omitempty"`
-	// StreamListen is the host:port on which a checkpoint stream is accepted. Port 0 picks a free port, which
+	// StreamPorts is replication_ports. Like BootFiles it is passed in the environment, as StreamPortsVariable.
+	StreamPorts portrange.Range `json:"-"`
+	// StreamListen is the host:0 on which a checkpoint stream is accepted, at a free port of StreamPorts, which
 	// Hello.StreamAddress reports. If it is empty, the guest is never a replica here.
 	StreamListen string `json:"stream_listen,omitempty"`
 	// ExtraStreamListen are the listen addresses on further links to the peer. One that can't be bound is skipped.
@@ -85,6 +88,10 @@ const BootFilesVariable = "POLLUX_BOOT_FILES"
 
 // TrustDevicesVariable is the environment variable that holds ProcessConfig.TrustDevices as "true" or "false".
 const TrustDevicesVariable = "POLLUX_TRUST_BLOCK_DEVICES"
+
+// StreamPortsVariable is the environment variable that holds ProcessConfig.StreamPorts. If it is unset, the kernel picks
+// the ports.
+const StreamPortsVariable = "POLLUX_REPLICATION_PORTS"
 
 // Confinement configures a process's sandbox.
 type Confinement struct {

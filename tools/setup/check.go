@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/portrange"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
@@ -128,6 +129,8 @@ func checkGuestSettings(c *config.Config, f Facts) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf(format, a...))
 		}
 	}
+	warn(f.FirstPort > 0 && c.Ports().Overlaps(portrange.Range{First: f.FirstPort, Last: f.LastPort}),
+		"replication_ports = %q has ephemeral ports, which outgoing connections may use up: choose a range that is not between %d and %d", c.ReplicationPorts, f.FirstPort, f.LastPort)
 	for i, a := range c.ReplicationAddresses {
 		for _, b := range c.ReplicationAddresses[:i] {
 			one, two := f.Own[a], f.Own[b]
@@ -176,6 +179,7 @@ func hostKeys(c *config.Config) (keys []string) {
 		set, none any
 	}{
 		{"replication_address", c.ReplicationAddress, unset.ReplicationAddress},
+		{"replication_ports", c.ReplicationPorts, unset.ReplicationPorts},
 		{"[bridges]", len(c.Bridges), 0},
 		{"[storage]", len(c.Storage), 0},
 		{"[firmware]", c.Firmware, unset.Firmware},

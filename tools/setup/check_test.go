@@ -45,6 +45,7 @@ func TestEvaluate(t *testing.T) {
 		"the cable is out":                {facts: func(f *Facts) { f.Lacks = []string{"10.77.2.1"} }, want: "W unprotected until this is fixed"},
 		"a file in the way":               {wrong: [2]string{"run_dir", "/run is not a directory"}, want: "E run_dir: /run is not"},
 		"state in memory":                 {facts: func(f *Facts) { f.Volatile = true }, want: "W state_dir"},
+		"ephemeral replication ports":     {text: "replication_ports = \"32000-32999\"", want: "W replication_ports = \"32000-32999\" has ephemeral ports"},
 		"an ephemeral port":               {text: "api_address = \"10.77.1.1:40000\"", want: "W api_address: port 40000 is ephemeral"},
 		"a socket that is too long":       {text: "run_dir = \"/" + strings.Repeat("r", 100) + "\"", want: "E shorter run_dir"},
 		"guests' sockets that are":        {text: "run_dir = \"/" + strings.Repeat("r", 70) + "\"", want: "W more than 6 characters"},

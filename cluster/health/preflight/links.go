@@ -33,12 +33,16 @@ const (
 )
 
 type measureRequest struct {
-	Link int `json:"link"`
+	Link  int        `json:"link"`
+	Offer *portOffer `json:"offer,omitempty"` // nil from an earlier version
 }
 
 type measureResponse struct {
 	Address string `json:"address"` // where the host listens
 	MTU     int    `json:"mtu"`     // of its interface; 0 if unknown
+	// Tried is the result for the request's offer, and Offer the host's own. Both are nil from an earlier version.
+	Tried *hostinfo.PortTest `json:"tried,omitempty"`
+	Offer *portOffer         `json:"offer,omitempty"`
 }
 
 // CheckLink returns an error if a link can't be measured.
@@ -62,11 +66,17 @@ func (s *Preflight) MeasureLink(ctx context.Context, host string, link int) (hos
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
+	g.From = s.deps.Config.ReplicationAddresses[link]
+	offer, release := s.offerPorts(g.From)
 	var there measureResponse
-	if err := s.ask(ctx, host, "gauge", measureRequest{link}, &there); err != nil {
+	err := s.ask(ctx, host, "gauge", measureRequest{link, offer}, &there)
+	release()
+	if err != nil {
 		return g, err
 	}
-	g.From = s.deps.Config.ReplicationAddresses[link]
+	if there.Tried != nil && there.Offer != nil {
+		g.Ports = []hostinfo.PortTest{*there.Tried, there.Offer.try(ctx)}
+	}
 	g.To, _, _ = net.SplitHostPort(there.Address)
 	g.MTU = there.MTU
 	if mtu := interfaceMTU(g.From); mtu > 0 && (g.MTU == 0 || mtu < g.MTU) {
@@ -115,7 +125,7 @@ func (s *Preflight) dial(ctx context.Context, host, address string, segment int)
 }
 
 // Listen handles another host's request to measure a link, by listening on it.
-func (s *Preflight) Listen(_ context.Context, from pki.Peer, body []byte) (any, error) {
+func (s *Preflight) Listen(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var q measureRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
@@ -131,17 +141,25 @@ func (s *Preflight) Listen(_ context.Context, from pki.Peer, body []byte) (any, 
 		return refuse("%s is already measuring %d links: try again in a minute", s.deps.Config.Name, maxMeasurements)
 	}
 	address := s.deps.Config.ReplicationAddresses[q.Link]
-	l, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
+	r := measureResponse{MTU: interfaceMTU(address)}
+	if q.Offer != nil {
+		r.Tried = new(q.Offer.try(ctx))
+	}
+	offer, release := s.offerPorts(address) // first, so that it gets the ends of the range
+	l, err := s.deps.Config.Ports().Listen(net.ListenConfig{}, address)
 	if err != nil {
+		release()
 		s.open.Add(-1)
 		return refuse("%s can't listen on its link %d: %v", s.deps.Config.Name, q.Link, err)
 	}
-	if !s.deps.Tasks.Go(func() { s.serve(l, from.Name) }) {
+	if !s.deps.Tasks.Go(func() { s.serve(l, from.Name); release() }) {
+		release()
 		s.open.Add(-1)
 		l.Close()
 		return nil, errdefs.ErrStopping
 	}
-	return measureResponse{Address: l.Addr().String(), MTU: interfaceMTU(address)}, nil
+	r.Address, r.Offer = l.Addr().String(), offer
+	return r, nil
 }
 
 // serve accepts measurement connections from host only, for at most measureTimeout.

@@ -63,8 +63,8 @@ func (h *Host) spawn(a raftstate.Assignment, preseed bool, resumes raftstate.Ter
 	c := ipc.ProcessConfig{
 		Guest: a.Guest, ProcessID: raftstate.ProcessID{Host: h.Config.Name, Incarnation: newIncarnation()}, Spec: a.Spec, Resumes: resumes,
 		Disks: disks.Paths(dir, a.Spec), Journal: disks.Journal(dir), Taps: taps,
-		StreamListen: net.JoinHostPort(h.Config.ReplicationAddress, "0"),
-		PKI:          h.Config.PKIDir(), EventLog: h.Config.EventLog(), ConsoleLog: disks.ConsoleLog(dir),
+		StreamListen: net.JoinHostPort(h.Config.ReplicationAddress, "0"), StreamPorts: h.Config.Ports(),
+		PKI: h.Config.PKIDir(), EventLog: h.Config.EventLog(), ConsoleLog: disks.ConsoleLog(dir),
 		Timeouts: ipc.ProcessTimeouts{Silence: t.Silence.D(), Heartbeat: t.StreamHeartbeat.D()},
 		Cluster:  h.cluster, HugePages: h.Config.DataPlane.UsesHugePages(), CachePages: h.Config.DataPlane.DeltaCacheMiB * ipc.PagesPerMiB,
 		JournalBytes: h.Config.DataPlane.JournalBytes, TrustDevices: h.Config.DataPlane.TrustBlockDevices,

@@ -17,7 +17,7 @@ import (
 // shownSettings matches the configuration keys whose values are shown, and whole tables of them. Others are listed
 // without their values.
 var shownSettings = regexp.MustCompile(`^(` + strings.Join(strings.Fields(`
-	name state_dir run_dir (cluster|gossip|replication|api)_address replication_addresses peers movable api_name api_(certificate|key)_file
+	name state_dir run_dir (cluster|gossip|replication|api)_address replication_(addresses|ports) peers movable api_name api_(certificate|key)_file
 	(bridges|storage|firmware|dataplane|files|flapping|shutdown|network|predict|placement|timeouts|log)\..*
 	events\.(segment_bytes|keep_segments|witness_url)
 	fencing\.(when|patience|watchdog|watchdog_timeout)

@@ -67,7 +67,7 @@ func lintPackages(t *testing.T, dist string) {
 		t.Errorf("lintian: %s", out)
 	}
 	names := output(t, exec.Command("rpm", "-qp", "--list", file(t, dist, "*.rpm")))
-	for _, name := range []string{"/usr/bin/pollux", "/usr/share/doc/pollux/verify.py", "/usr/lib/systemd/system/pollux.service", "/usr/share/man/man8/pollux-guest-start.8.gz", "/usr/share/doc/pollux/troubleshooting.md"} {
+	for _, name := range []string{"/usr/bin/pollux", "/usr/share/doc/pollux/verify.py", "/usr/lib/systemd/system/pollux.service", "/usr/lib/firewalld/services/pollux.xml", "/usr/share/man/man8/pollux-guest-start.8.gz", "/usr/share/doc/pollux/troubleshooting.md"} {
 		if !strings.Contains(names, name+"\n") {
 			t.Errorf("the rpm has no %s", name)
 		}

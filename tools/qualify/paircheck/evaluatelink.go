@@ -36,7 +36,7 @@ func evaluateLink(a, b *console.Survey, g *console.LinkGauge) []qualify.Check {
 	ends := fmt.Sprintf("%s of %s and %s of %s", interfaceName(a, g.Link), a.Host, interfaceName(b, g.Link), b.Host)
 	if g.Problem != "" {
 		return []qualify.Check{link.Failed(fmt.Sprintf("from %s to %s: %s", g.From, g.To, g.Problem),
-			fmt.Sprintf("Check the cables, switch and firewall between %s: all TCP ports must be open. Each link needs its own subnet containing both of its addresses.", ends))}
+			fmt.Sprintf("Check the cables, switch and firewall between %s: the TCP ports of replication_ports must be open. Each link needs its own subnet containing both of its addresses.", ends))}
 	}
 	var checks []qualify.Check
 	if g.By != "" {
@@ -100,7 +100,7 @@ func evaluateRate(q qualify.Question, g *console.LinkGauge) qualify.Check {
 func evaluateLinks(a, b *console.Survey, measurements []console.LinkGauge) []qualify.Check {
 	works := 0
 	for _, g := range measurements {
-		if g.Problem == "" {
+		if carriesCheckpoints(g) {
 			works++
 		}
 	}

@@ -183,11 +183,11 @@ func (p *pair) checkLinks(ctx context.Context) bool {
 				return nil, err
 			}
 			measurements = append(measurements, *g)
-			return evaluateLink(p.a, p.b, g), nil
+			return append(evaluateLink(p.a, p.b, g), evaluatePorts(g)...), nil
 		}})
 	}
 	p.run.Add(evaluateLinks(p.a, p.b, measurements)...)
-	return slices.ContainsFunc(measurements, func(g console.LinkGauge) bool { return g.Problem == "" })
+	return slices.ContainsFunc(measurements, carriesCheckpoints)
 }
 
 // usedNetworks returns the networks of the guests that have both hosts.

@@ -56,7 +56,8 @@ func spawn(ctx context.Context, argv []string, cfg ipc.ProcessConfig, dir string
 	start := func(namespaces uintptr) (*exec.Cmd, error) {
 		cmd := exec.Command(argv[0], append(slices.Clone(argv[1:]), "dataplane", "--config", base+configSuffix)...)
 		cmd.Stdout, cmd.Stderr = out, out
-		cmd.Env = append(os.Environ(), ipc.BootFilesVariable+"="+string(rules), fmt.Sprintf("%s=%t", ipc.TrustDevicesVariable, cfg.TrustDevices))
+		cmd.Env = append(os.Environ(), ipc.BootFilesVariable+"="+string(rules), fmt.Sprintf("%s=%t", ipc.TrustDevicesVariable, cfg.TrustDevices),
+			ipc.StreamPortsVariable+"="+cfg.StreamPorts.String())
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: namespaces}
 		if cfg.MemoryKey != nil {
 			key, err := filledPipe(cfg.MemoryKey)
