@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net"
 	"os"
 	"slices"
@@ -69,6 +70,13 @@ func (s *senders) add(port int) {
 	s.last++
 }
 
+// port returns the index of the port from which the guest sends.
+func (s *senders) port() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ports[len(s.ports)-1]
+}
+
 // count returns how often the sending host has changed, and how many frames it has sent since.
 func (s *senders) count() (changes, frames int) {
 	s.mu.Lock()
@@ -93,6 +101,16 @@ func newPingedGuest(t *testing.T) *pingedGuest {
 	return g
 }
 
+// awaitFrames waits until the guest has moved so often, and has sent so many frames since.
+func (g *pingedGuest) awaitFrames(ctx context.Context, moves, atLeast int) {
+	g.t.Helper()
+	for changes, frames := g.senders.count(); changes < moves || frames < atLeast; changes, frames = g.senders.count() {
+		if time.Sleep(time.Millisecond); ctx.Err() != nil {
+			g.t.Fatalf("the guest has moved %d of %d times, and then sent %d frames", changes, moves, frames)
+		}
+	}
+}
+
 // move checks that no request is lost while how moves the guest, and that the old host then sends none of its frames.
 // It returns when the clients have all replies, which they must have before any would retransmit.
 func (g *pingedGuest) move(name string, how func(context.Context) error) {
@@ -102,21 +120,14 @@ func (g *pingedGuest) move(name string, how func(context.Context) error) {
 	pinging, stop := context.WithCancel(ctx)
 	defer stop()
 	longest := g.pingers.Start(pinging)
-	awaitFrames := func(atLeast int) {
-		for changes, frames := g.senders.count(); changes < g.moves || frames < atLeast; changes, frames = g.senders.count() {
-			if time.Sleep(time.Millisecond); ctx.Err() != nil {
-				g.t.Fatalf("%s: the guest has moved %d of %d times, and then sent %d frames", name, changes, g.moves, frames)
-			}
-		}
-	}
 	const someReplies = 50
 	_, sent := g.senders.count()
-	awaitFrames(sent + someReplies)
+	g.awaitFrames(ctx, g.moves, sent+someReplies)
 	if err := how(ctx); err != nil {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	g.moves++
-	awaitFrames(someReplies)
+	g.awaitFrames(ctx, g.moves, someReplies)
 	stop()
 	answered := make(chan error, 1)
 	go func() {
@@ -162,6 +173,35 @@ func (g *pingedGuest) moveInEveryWay(around func(name string, how func(context.C
 	run("switchover", g.stage.Switchover)
 }
 
+// switchOverBehindASlowSwitch checks that requests are answered while the switch still sends them to the old host.
+func (g *pingedGuest) switchOverBehindASlowSwitch() {
+	c := newIdleClients(g.t)
+	mac, _ := net.ParseMAC(vlanGuestMAC)
+	entry := &netlink.Neigh{
+		Family: unix.AF_BRIDGE, LinkIndex: g.senders.port(), HardwareAddr: mac, State: netlink.NUD_NOARP, Flags: netlink.NTF_MASTER | netlink.NTF_STICKY,
+	}
+	uplinktest.Must(g.t, netlink.NeighSet(entry))
+	// Other traffic shows the hosts that the switch has not learned yet.
+	other, err := net.Dial("udp4", demo.GuestAddress)
+	uplinktest.Must(g.t, err)
+	defer other.Close()
+	go func() {
+		for ; ; time.Sleep(10 * time.Millisecond) {
+			if _, err := other.Write([]byte("noise")); errors.Is(err, net.ErrClosed) {
+				return
+			}
+		}
+	}()
+	uplinktest.Must(g.t, g.stage.Switchover(g.t.Context()))
+	g.moves++
+	c.ask()
+	learn := time.AfterFunc(retransmissionTimeout/2, func() { _ = netlink.NeighDel(entry) })
+	if n := c.awaitReplies(); n > 0 || !learn.Stop() {
+		g.t.Fatalf("slow switch: %d requests were retransmitted", n)
+	}
+	uplinktest.Must(g.t, netlink.NeighDel(entry))
+}
+
 // Requests that reach the old primary's host are answered without a retransmission.
 func TestRequestsToTheOldHost(t *testing.T) {
 	if !session(t) {
@@ -170,6 +210,7 @@ func TestRequestsToTheOldHost(t *testing.T) {
 	g := newPingedGuest(t)
 	g.moveInEveryWay(g.move)
 
+	g.switchOverBehindASlowSwitch()
 	host, pid := g.primary()
 	g.move("hung process", func(context.Context) error { return host.Signal(pid, unix.SIGSTOP) })
 	uplinktest.Must(t, host.Kill(t.Context(), pid))

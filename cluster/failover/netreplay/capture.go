@@ -24,6 +24,12 @@ type captures struct {
 
 // capture opens what these NICs need, and closes everything else.
 func (b *Buffer) capture(nics []wanted) (err error) {
+	// The old host of a failover must be capturing before the announcement arrives, and listing the links is slow.
+	old := b.captures
+	filters := old.filters(nics)
+	for id, p := range old.ports {
+		_ = p.setFilter(filters[id.bridge]) // openPorts tries again
+	}
 	var links []netlink.Link
 	if len(nics) > 0 {
 		if links, err = uplink.Links(); err != nil {
@@ -34,20 +40,15 @@ func (b *Buffer) capture(nics []wanted) (err error) {
 	for _, l := range links {
 		byName[l.Attrs().Name] = l
 	}
-	old := b.captures
 	next := captures{map[portID]*port{}, map[string]portID{}, map[string]*tapSocket{}, map[int]*os.File{}}
-	macs := map[int][]address{} // by bridge
 	for _, n := range nics {
 		if tap := byName[n.tap]; tap != nil {
 			if failed := next.openTap(old, tap, n.captureTap); failed != nil {
 				err = errors.Join(err, fmt.Errorf("capture frames on %s: %w", n.tap, failed))
 			}
 		}
-		if bridge := byName[n.bridge]; bridge != nil && n.capturePorts {
-			macs[bridge.Attrs().Index] = append(macs[bridge.Attrs().Index], n.mac)
-		}
 	}
-	err = errors.Join(err, b.openPorts(old, next, links, macs))
+	err = errors.Join(err, b.openPorts(old, next, links, next.filters(nics)))
 	b.mu.Lock()
 	b.captures = next
 	b.mu.Unlock()
@@ -72,6 +73,22 @@ func (b *Buffer) capture(nics []wanted) (err error) {
 		}
 	}
 	return err
+}
+
+// filters returns the addresses to capture, by bridge. A bridge of a protected guest has an entry in either role, so
+// that a failover only changes the filters of open ports.
+func (c captures) filters(nics []wanted) map[int][]address {
+	macs := map[int][]address{}
+	for _, n := range nics {
+		if bridge := c.tapPorts[n.tap].bridge; bridge != 0 && n.captureTap {
+			filter := macs[bridge]
+			if n.capturePorts {
+				filter = append(filter, n.mac)
+			}
+			macs[bridge] = filter
+		}
+	}
+	return macs
 }
 
 // openTap holds a queue of a guest's tap, so that the bridge still sends frames there when the guest's process has
@@ -112,7 +129,7 @@ func (b *Buffer) openPorts(old, next captures, links []netlink.Link, macs map[in
 	}
 	for _, l := range links {
 		id := portID{l.Attrs().Index, l.Attrs().MasterIndex}
-		if len(macs[id.bridge]) == 0 || !replayable(l) {
+		if _, wanted := macs[id.bridge]; !wanted || !replayable(l) {
 			continue
 		}
 		var failed error

@@ -36,6 +36,8 @@ type frame struct {
 func (f frame) destination() address { return address(f.data[headerSize:]) }
 func (f frame) source() address      { return address(f.data[headerSize+len(address{}):]) }
 
+func frameID(data []byte) ipc.FrameID { return ipc.IdentifyFrame(data[headerSize:]) }
+
 // missed reports whether to replay the frame. Near the gap the guest may have it already, and only TCP is sure to
 // discard a duplicate.
 func (f frame) missed(gap ipc.Gap) bool {
@@ -87,14 +89,12 @@ func (q *queue) trim(now time.Duration) {
 	}
 }
 
-// take removes and returns the frames for an address.
-func (q *queue) take(mac address) (taken []frame) {
-	q.frames = slices.DeleteFunc(q.frames, func(f frame) bool {
-		if f.destination() != mac {
-			return false
+// after returns the frames for an address that have arrived after some time.
+func (q *queue) after(mac address, at time.Duration) (frames []frame) {
+	for _, f := range q.frames {
+		if f.at > at && f.destination() == mac {
+			frames = append(frames, f)
 		}
-		taken, q.bytes = append(taken, f), q.bytes-len(f.data)-frameOverhead
-		return true
-	})
-	return taken
+	}
+	return frames
 }

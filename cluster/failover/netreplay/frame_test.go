@@ -33,8 +33,8 @@ func TestQueueIsBounded(t *testing.T) {
 		t.Errorf("%d frames from %d on, want the last %d", len(q.frames), q.frames[0].at, fit)
 	}
 	q.add(frame{data, 2 * maxAge})
-	if others, own := q.take(client), q.take(guestMAC); len(others) != 0 || len(own) != 1 || q.bytes != 0 {
-		t.Errorf("took %d and %d frames, left %d bytes", len(others), len(own), q.bytes)
+	if others, own := q.after(client, 0), q.after(guestMAC, 0); len(others) != 0 || len(own) != 1 || q.bytes != len(data)+frameOverhead {
+		t.Errorf("found %d and %d frames, in %d bytes", len(others), len(own), q.bytes)
 	}
 }
 

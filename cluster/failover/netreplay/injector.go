@@ -91,8 +91,8 @@ func (j *injector) redirect(target int) error {
 	return nil
 }
 
-// inject makes an interface receive frames. A frame that the kernel rejects does not stop the others.
-func (j *injector) inject(target int, frames [][]byte) (err error) {
+// inject makes an interface receive a frame.
+func (j *injector) inject(target int, frame []byte) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.tap == nil {
@@ -101,10 +101,7 @@ func (j *injector) inject(target int, frames [][]byte) (err error) {
 	if err := j.redirect(target); err != nil {
 		return fmt.Errorf("redirect %s: %w", j.tap.Name, err)
 	}
-	for _, f := range frames {
-		_, failed := j.tap.Fds[0].Write(f)
-		err = cmp.Or(err, failed)
-	}
+	_, err := j.tap.Fds[0].Write(frame)
 	return err
 }
 

@@ -56,8 +56,9 @@ type wanted struct {
 
 // guest is a guest that runs or is replicated here, or was until recently.
 type guest struct {
-	nics []nic
-	peer string // its other host when it was last protected
+	nics    []nic
+	primary bool   // it runs here
+	peer    string // its other host when it was last protected
 	// Its taps and bridge ports are captured until these times, which extend past a failover.
 	tapsUntil, portsUntil time.Duration
 	replayed              raftstate.Term // the primary term of the last Replay
@@ -100,7 +101,7 @@ func (b *Buffer) Run(ctx context.Context, guestsOf func(host string) iter.Seq[*r
 	var captured []wanted
 	var due <-chan time.Time
 	for logged := ""; ctx.Err() == nil; {
-		// A promotion changes nothing here, so it does not compete with the failover for the CPU.
+		// A promotion changes nothing on the new host, so this does not compete with the failover there.
 		if nics := b.follow(guestsOf(b.cfg.Name), fencing.Boot()); !slices.Equal(nics, captured) || due == nil {
 			if err := b.capture(nics); err != nil && err.Error() != logged {
 				logged = err.Error()
@@ -157,17 +158,17 @@ func (b *Buffer) follow(assignments iter.Seq[*raftstate.Assignment], now time.Du
 	for _, a := range all {
 		g := b.guests[a.Guest]
 		primary, replica := a.Primary.Host == b.cfg.Name, a.Replica.Host == b.cfg.Name
-		switch {
+		if a.Runs() && g.primary && !primary && now < g.tapsUntil {
+			g.portsUntil = now + maxAge // a slow switch may still send its frames here
+		}
+		switch g.primary = primary; {
 		case a.Mode == raftstate.Protected && primary: // also if mirrored, because a switchover can follow at once
 			g.peer, g.tapsUntil = a.Replica.Host, now+maxAge
 		case a.Mode == raftstate.Protected && replica:
-			g.peer, g.tapsUntil, g.portsUntil = a.Primary.Host, now+maxAge, 0
-			if a.FaultTolerant() {
+			if g.peer, g.tapsUntil = a.Primary.Host, now+maxAge; a.FaultTolerant() {
 				g.portsUntil = now + maxAge
 			}
-		case a.Runs() && primary: // its tap is held from the start, because that loses frames later
-		case a.Runs() && now < g.tapsUntil:
-			g.portsUntil = 0
+		case a.Runs() && (primary || now < g.tapsUntil): // a tap is held from the start, because that loses frames later
 		default:
 			continue
 		}

@@ -83,7 +83,8 @@ func newHost(t *testing.T) *host {
 		h.send(h.uplink, datagram(client, ""))
 		sent := fencing.Boot()
 		p.mu.Unlock()
-		return p.take(guestMAC)[0].at < sent
+		all := p.after(guestMAC, 0)
+		return all[len(all)-1].at < sent
 	})
 	h.gap.From = fencing.Boot()
 	return h
@@ -362,7 +363,7 @@ func TestCaptureEnds(t *testing.T) {
 		h.assignment = protected
 	}
 	h.assignment.Mirrored = true
-	if h.refresh(); len(h.buffer.ports) > 0 {
+	if h.refreshAfter(3 * maxAge); len(h.port("uplink").macs) > 0 {
 		t.Error("the bridge's ports are captured for a mirror")
 	}
 	h.assignment = protected

@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
@@ -18,89 +20,176 @@ const Call = "missed-frames"
 // AskFunc sends a query to another member.
 type AskFunc func(ctx context.Context, member, call string, in, out any) error
 
-// replyTimeout is how long a reply waits for a frame.
-const replyTimeout = 200 * time.Millisecond
+const (
+	// replyTimeout is how long a reply waits for a frame.
+	replyTimeout = time.Second
+	// uplinkInterval is how often the uplinks are read meanwhile.
+	uplinkInterval = 10 * time.Millisecond
+	// maxDelivered limits request.Delivered.
+	maxDelivered = 8192
+)
 
 // request asks for the frames that a NIC has missed. Its times are ages, because the hosts' clocks differ.
 type request struct {
 	Guest string `json:"guest"`
 	NIC   int    `json:"nic"`
-	// Since, To and Forwarded are those of ipc.Gap.
-	Since     time.Duration `json:"since"`
-	To        time.Duration `json:"to"`
-	Forwarded []ipc.FrameID `json:"forwarded,omitempty"`
+	// Term is the one in which the caller's process became the primary.
+	Term raftstate.Term `json:"term"`
+	// Since and To are those of ipc.Gap.
+	Since time.Duration `json:"since"`
+	To    time.Duration `json:"to"`
+	// Delivered lists the frames that the guest has got on the stream or from earlier replies.
+	Delivered []ipc.FrameID `json:"delivered,omitempty"`
+	// Cursor is that of the previous reply.
+	Cursor time.Duration `json:"cursor,omitempty"`
 }
 
 type reply struct {
-	Frames [][]byte `json:"frames,omitempty"`
-	// Done is true once a frame from the guest has arrived, so the switches have learned its new port.
-	Done bool `json:"done,omitempty"`
+	// Tap has frames that reached the guest's tap, and so have passed the host's filters.
+	Tap [][]byte `json:"tap,omitempty"`
+	// Uplink has frames that only reached an uplink. A switch can pass on an announcement before it has learned from
+	// it, and the bridge then drops what still arrives.
+	Uplink [][]byte `json:"uplink,omitempty"`
+	// Cursor is the arrival of the last frame that was read from an uplink, on the replying host's clock. Those frames
+	// stay in their queues, because the guest may fail over to that host next.
+	Cursor time.Duration `json:"cursor,omitempty"`
+	// Announced is true if a frame from the guest's new host has arrived.
+	Announced bool `json:"announced,omitempty"`
 }
 
-// missed selects from the frames of a tap those that the guest has not got. mac is the guest's address, and now the
-// time at which the request arrived.
-func (q request) missed(frames []frame, mac address, now time.Duration) (r reply) {
-	forwarded := map[ipc.FrameID]int{}
-	for _, id := range q.Forwarded {
-		forwarded[id]++
+func (r reply) empty() bool { return len(r.Tap)+len(r.Uplink) == 0 }
+
+// selection collects the reply to a request.
+type selection struct {
+	reply
+	mac       address       // the guest's
+	since, to time.Duration // on this host's clock
+	// delivered counts the frames of request.Delivered that have not been found at the tap. It also has a key for each
+	// that has.
+	delivered map[ipc.FrameID]int
+}
+
+func newSelection(q request, mac address, now time.Duration) *selection {
+	s := &selection{reply: reply{Cursor: q.Cursor}, mac: mac, since: now - q.Since, to: now - q.To, delivered: map[ipc.FrameID]int{}}
+	for _, id := range q.Delivered {
+		s.delivered[id]++
 	}
-	for _, f := range frames {
-		if f.at < now-q.Since {
+	return s
+}
+
+// add selects the frames that the guest has not got. The uplinks must have been read before the tap.
+func (s *selection) add(uplink, tap []frame) {
+	for _, f := range tap {
+		if f.at < s.since {
 			continue
 		}
-		switch id := ipc.IdentifyFrame(f.data[headerSize:]); {
-		case forwarded[id] > 0:
-			forwarded[id]--
-		case f.source() == mac:
-			r.Done = r.Done || f.at >= now-q.To
-		case f.destination().isGroup() && f.at >= now-q.To: // it has reached the new tap too
+		switch id := frameID(f.data); {
+		case s.delivered[id] > 0:
+			s.delivered[id]--
+		case f.source() == s.mac:
+			s.Announced = s.Announced || f.at >= s.to
+		case f.destination().isGroup() && f.at >= s.to: // it has reached the new tap too
 		default:
-			r.Frames = append(r.Frames, f.data)
+			s.Tap, s.delivered[id] = append(s.Tap, f.data), 0
 		}
 	}
-	return r
+	for _, f := range uplink {
+		s.Cursor = max(s.Cursor, f.at)
+		if _, delivered := s.delivered[frameID(f.data)]; !delivered && f.at >= s.since {
+			s.Uplink = append(s.Uplink, f.data)
+		}
+	}
 }
 
-// Answer handles Call. It returns frames only to the guest's other host, which gets them on the stream anyway.
-func (b *Buffer) Answer(from string, body []byte) (any, error) {
+// Answer handles Call. It returns frames only to the guest's other host, which gets them on the stream anyway. lookup
+// reads this host's log.
+func (b *Buffer) Answer(ctx context.Context, from string, body []byte, lookup func(guest string) (raftstate.Assignment, bool)) (any, error) {
 	now := fencing.Boot()
 	var q request
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	b.mu.Lock()
-	g, sockets := b.guests[q.Guest], b.tapSockets
+	g, c := b.guests[q.Guest], b.captures
 	b.mu.Unlock()
-	if g.peer != from || q.NIC < 0 || q.NIC >= len(g.nics) || sockets[g.nics[q.NIC].tap] == nil {
+	if g.peer != from || q.NIC < 0 || q.NIC >= len(g.nics) || c.tapSockets[g.nics[q.NIC].tap] == nil {
 		return nil, fmt.Errorf("%s keeps no frames of NIC %d of guest %q for %s", b.cfg.Name, q.NIC, q.Guest, from)
 	}
 	n := g.nics[q.NIC]
-	frames, err := sockets[n.tap].take(replyTimeout)
-	return q.missed(frames, n.mac, now), err
+	s, uplinks := newSelection(q, n.mac, now), b.uplinks(c, n)
+	for s.empty() && fencing.Boot() < now+replyTimeout && ctx.Err() == nil {
+		if a, _ := lookup(q.Guest); a.PrimaryTerm > q.Term { // the frames may be needed for its next failover
+			return reply{Announced: true}, nil
+		}
+		var arrived []frame
+		for _, p := range uplinks {
+			arrived = append(arrived, p.after(n.mac, s.Cursor)...)
+		}
+		wait := uplinkInterval
+		if len(arrived) > 0 {
+			wait = 0
+		}
+		frames, err := c.tapSockets[n.tap].take(wait)
+		if err != nil {
+			return nil, err
+		}
+		s.add(arrived, frames)
+	}
+	return s.reply, nil
 }
 
-// fetch passes a NIC's frames from the previous primary's host to its tap here, until the switches have learned the new
-// port or ctx ends. They have passed that host's filters. It returns their number.
-func (b *Buffer) fetch(ctx context.Context, peer string, q request, gap ipc.Gap, tap *tapSocket) (count int, err error) {
+// uplinks returns the ports of a NIC's bridge that belong to no guest, by interface index.
+func (b *Buffer) uplinks(c captures, n nic) map[int]*port {
+	uplinks := map[int]*port{}
+	for id, p := range c.ports {
+		if id.bridge == c.tapPorts[n.tap].bridge && p.injector != &b.shared {
+			uplinks[id.index] = p
+		}
+	}
+	return uplinks
+}
+
+// fetch delivers a NIC's frames from the previous primary's host, until ctx ends or no more arrive there after the
+// guest's announcement. It returns their number.
+func (b *Buffer) fetch(ctx context.Context, c captures, peer string, q request, n nic, gap ipc.Gap) (count int, err error) {
+	tap := c.tapSockets[n.tap]
 	if tap == nil {
 		return 0, errors.New("its tap is not captured")
 	}
-	q.Forwarded = gap.Forwarded
-	for {
+	q.Delivered = slices.Clip(gap.Forwarded)
+	for announced := false; ; {
 		now := fencing.Boot()
 		q.Since, q.To = now-cmp.Or(gap.Since, gap.From), now-gap.To
 		var r reply
 		if failed := b.ask(ctx, peer, Call, q, &r); failed != nil {
 			return count, errors.Join(err, failed)
 		}
-		count, err = count+len(r.Frames), cmp.Or(err, inBursts(r.Frames, func(burst [][]byte) (err error) {
-			for _, f := range burst {
-				err = cmp.Or(err, tap.send(f))
-			}
-			return err
-		}))
-		if r.Done {
+		if announced = announced || r.Announced; announced && r.empty() {
 			return count, err
 		}
+		frames := slices.Concat(r.Tap, r.Uplink)
+		if slices.ContainsFunc(frames, func(f []byte) bool { return len(f) < minFrame }) {
+			return count, errors.Join(err, errors.New("the reply has a truncated frame"))
+		}
+		count, err = count+len(frames), cmp.Or(err, inBursts(r.Tap, tap.send), inBursts(r.Uplink, b.throughUplink(c, n)))
+		for _, f := range frames {
+			q.Delivered = append(q.Delivered, frameID(f))
+		}
+		q.Cursor, q.Delivered = r.Cursor, q.Delivered[max(0, len(q.Delivered)-maxDelivered):]
+	}
+}
+
+// throughUplink returns a function that makes an uplink receive a frame, so that this host's filters apply. The bridge
+// learns the sender's port from it, so the function drops the frame unless that port is certain.
+func (b *Buffer) throughUplink(c captures, n nic) func(data []byte) error {
+	uplinks := b.uplinks(c, n)
+	return func(data []byte) error {
+		on, _ := b.fdb.portsOf(station{c.tapPorts[n.tap].bridge, frame{data: data}.source()})
+		for index, p := range uplinks {
+			if slices.Contains(on, index) || len(on) == 0 && len(uplinks) == 1 {
+				return p.injector.inject(index, data)
+			}
+		}
+		return nil
 	}
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
@@ -24,12 +26,10 @@ func payloads(frames [][]byte) (all []string) {
 	return all
 }
 
-func id(frame []byte) ipc.FrameID { return ipc.IdentifyFrame(frame[headerSize:]) }
-
 func TestMissedFrames(t *testing.T) {
 	const since, to, now = 2 * time.Second, 4 * time.Second, 5 * time.Second
 	repeated, announcement := datagram(client, "repeated"), packet(guestMAC, broadcast, 0, "")
-	q := request{Since: now - since, To: now - to, Forwarded: []ipc.FrameID{id(datagram(client, "forwarded")), id(repeated)}}
+	q := request{Since: now - since, To: now - to, Delivered: []ipc.FrameID{frameID(datagram(client, "forwarded")), frameID(repeated)}}
 	frames := []frame{
 		{datagram(client, "old"), since - 1},
 		{announcement, since}, // of an earlier failover
@@ -41,11 +41,14 @@ func TestMissedFrames(t *testing.T) {
 		{datagram(client, "late"), now + 1},
 	}
 	want := []string{"repeated", "broadcast", "changed address", "late"}
-	if r := q.missed(frames, guestMAC, now); r.Done || !slices.Equal(payloads(r.Frames), want) {
-		t.Errorf("got %q, done %v, want %q", payloads(r.Frames), r.Done, want)
+	s := newSelection(q, guestMAC, now)
+	s.add([]frame{frames[0], frames[2], frames[3], frames[8], {datagram(client, "dropped"), now}}, frames)
+	if s.Announced || !slices.Equal(payloads(s.Tap), want) || !slices.Equal(payloads(s.Uplink), []string{"dropped"}) {
+		t.Errorf("got %q and %q, announced %v, want %q", payloads(s.Tap), payloads(s.Uplink), s.Announced, want)
 	}
-	if r := q.missed([]frame{{announcement, to}}, guestMAC, now); !r.Done || len(r.Frames) > 0 {
-		t.Errorf("after the announcement: %+v", r)
+	s = newSelection(q, guestMAC, now)
+	if s.add(nil, []frame{{announcement, to}}); !s.Announced || !s.empty() {
+		t.Errorf("after the announcement: %+v", s.reply)
 	}
 }
 
@@ -53,7 +56,8 @@ func TestMissedFrames(t *testing.T) {
 func newPrimary(t *testing.T) *host {
 	h := newHost(t)
 	h.assignment.Primary, h.assignment.Replica = h.assignment.Replica, h.assignment.Primary
-	h.refreshAfter(maxAge)
+	h.buffer.guests = nil
+	h.refresh()
 	h.send(h.guest, packet(guestMAC, broadcast, 0, ""))
 	_, err := h.tapSocket().take(0)
 	uplinktest.Must(t, err)
@@ -65,7 +69,7 @@ func (h *host) tapSocket() *tapSocket { return h.buffer.tapSockets[taps.Name("g"
 func (h *host) answer(from string, q request) (reply, error) {
 	body, err := json.Marshal(q)
 	uplinktest.Must(h.T, err)
-	r, err := h.buffer.Answer(from, body)
+	r, err := h.buffer.Answer(h.Context(), from, body, func(string) (raftstate.Assignment, bool) { return h.assignment, true })
 	if err != nil {
 		return reply{}, err
 	}
@@ -88,22 +92,39 @@ func TestOldHostKeepsFramesOfADeadProcess(t *testing.T) {
 	}
 	h.send(h.uplink, tagged(datagram(client, "later"), 20))
 	h.send(h.other, datagram(neighbour, "filtered"))
-	q := request{Guest: "g", Since: time.Hour, To: time.Hour}
+	q := request{Guest: "g", Since: time.Hour, To: time.Hour, Cursor: fencing.Boot()}
 	for from, q := range map[string]request{"c": q, "": {Guest: "none"}, "a": {Guest: "g", NIC: 1}} {
 		if r, err := h.answer(from, q); err == nil {
 			t.Errorf("%q gets %+v for %+v", from, r, q)
 		}
 	}
 	r, err := h.answer("a", q)
-	if want := []string{"read", "queued", "later"}; err != nil || r.Done || !slices.Equal(payloads(r.Frames), want) {
-		t.Fatalf("got %q, done %v, %v, want %q", payloads(r.Frames), r.Done, err, want)
+	if want := []string{"read", "queued", "later"}; err != nil || r.Announced || !slices.Equal(payloads(r.Tap), want) {
+		t.Fatalf("got %q, announced %v, %v, want %q", payloads(r.Tap), r.Announced, err, want)
 	}
-	if want := tagged(datagram(client, "later"), 20); !bytes.Equal(r.Frames[2], want) {
-		t.Errorf("got %x, want %x", r.Frames[2], want)
+	if want := tagged(datagram(client, "later"), 20); !bytes.Equal(r.Tap[2], want) {
+		t.Errorf("got %x, want %x", r.Tap[2], want)
 	}
-	h.send(h.uplink, datagram(client, "last"), packet(guestMAC, broadcast, 0, ""))
-	if r, err = h.answer("a", q); err != nil || !r.Done || !slices.Equal(payloads(r.Frames), []string{"last"}) {
-		t.Errorf("got %q, done %v, %v", payloads(r.Frames), r.Done, err)
+
+	// The switch still sends a frame here after it has passed on the announcement.
+	h.assignment.Mode, h.assignment.Primary, h.assignment.Replica = raftstate.Solo, h.assignment.Replica, raftstate.ProcessID{}
+	h.refresh()
+	q.Cursor = fencing.Boot()
+	h.send(h.uplink, datagram(client, "last"), packet(guestMAC, broadcast, 0, ""), datagram(client, "dropped"))
+	h.send(h.other, datagram(neighbour, "filtered"))
+	r, err = h.answer("a", q)
+	if err != nil || !r.Announced || !slices.Equal(payloads(r.Tap), []string{"last"}) || !slices.Equal(payloads(r.Uplink), []string{"dropped"}) {
+		t.Errorf("got %q and %q, announced %v, %v", payloads(r.Tap), payloads(r.Uplink), r.Announced, err)
+	}
+	if kept := h.port("uplink").after(guestMAC, 0); kept[len(kept)-1].at != r.Cursor {
+		t.Error("the uplink's frames are not kept for a failover to this host")
+	}
+
+	// The guest has moved back.
+	h.assignment.PrimaryTerm++
+	h.send(h.uplink, datagram(client, "current"))
+	if r, err = h.answer("a", q); err != nil || !r.Announced || !r.empty() {
+		t.Errorf("an outdated request gets %+v, %v", r, err)
 	}
 }
 
@@ -113,16 +134,21 @@ func TestNewHostFetchesUntilTheSwitchHasLearned(t *testing.T) {
 	}
 	h := newHost(t)
 	h.gap.Forwarded = []ipc.FrameID{7}
-	replies := []reply{{Frames: [][]byte{datagram(client, "first")}}, {}, {Frames: [][]byte{tagged(datagram(client, "second"), 20)}, Done: true}}
-	h.ask = func(_ context.Context, member, call string, in, out any) error {
-		if q := in.(request); member != "a" || call != Call || q.Guest != "g" || q.Since < q.To || !slices.Equal(q.Forwarded, h.gap.Forwarded) {
+	h.send(h.other, packet(neighbour, broadcast, 0, ""))
+	replies := []reply{
+		{Tap: [][]byte{datagram(client, "first")}}, {}, {Tap: [][]byte{tagged(datagram(client, "second"), 20)}, Announced: true},
+		{Uplink: [][]byte{datagram(neighbour, "its sender has moved here"), datagram(client, "third")}}, {},
+	}
+	tap := h.buffer.tapPorts[taps.Name("g", 0)]
+	h.ask = func(ctx context.Context, member, call string, in, out any) error {
+		if q := in.(request); member != "a" || call != Call || q.Guest != "g" || q.Since < q.To || !slices.Equal(q.Delivered[:1], h.gap.Forwarded) {
 			t.Errorf("%s to %s: %+v", call, member, q)
 		}
 		*out.(*reply), replies = replies[0], replies[1:] // panics if it asks once more
-		return nil
+		return h.buffer.fdb.await(ctx, tap, guestMAC)
 	}
 	h.failOver()
-	h.expect(h.guest, "first", "second")
+	h.expect(h.guest, "first", "second", "third")
 	h.expect(h.uplink)
 }
 
@@ -138,8 +164,8 @@ func TestTapKeepsTheNewestFrames(t *testing.T) {
 			s.trim(time.Hour)
 		}
 	}
-	r, err := h.answer("a", request{Guest: "g", Since: time.Hour})
-	kept := payloads(r.Frames)
+	r, err := h.answer("a", request{Guest: "g", Since: time.Hour, To: time.Hour})
+	kept := payloads(r.Tap)
 	if err != nil || len(kept) < 50 || len(kept)*len(padding) > maxBytes || kept[0] != fmt.Sprint(sent-len(kept)) {
 		t.Fatalf("%d frames are kept, %v", len(kept), err)
 	}
@@ -148,7 +174,7 @@ func TestTapKeepsTheNewestFrames(t *testing.T) {
 	s.trim(time.Hour)
 	h.send(h.uplink, datagram(client, "new"))
 	s.trim(0)
-	if r, err = h.answer("a", request{Guest: "g", Since: time.Hour}); err != nil || !slices.Equal(payloads(r.Frames), []string{"new"}) {
-		t.Errorf("got %q, %v", payloads(r.Frames), err)
+	if r, err = h.answer("a", request{Guest: "g", Since: time.Hour, To: time.Hour}); err != nil || !slices.Equal(payloads(r.Tap), []string{"new"}) {
+		t.Errorf("got %q, %v", payloads(r.Tap), err)
 	}
 }

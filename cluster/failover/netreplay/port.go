@@ -27,7 +27,7 @@ type portID struct{ index, bridge int }
 // port captures what a bridge port receives for some addresses, before tc and netfilter see it.
 type port struct {
 	*socket
-	macs     []address // in the filter, sorted
+	macs     []address // in the filter, sorted; nil until there is one
 	queue    queue     // guarded by mu
 	injector *injector
 }
@@ -45,7 +45,7 @@ func openPort(index int, macs []address) (*port, error) {
 // copy would lack.
 func (p *port) setFilter(macs []address) error {
 	macs = slices.SortedFunc(slices.Values(macs), func(a, b address) int { return bytes.Compare(a[:], b[:]) })
-	if slices.Equal(macs, p.macs) {
+	if p.macs != nil && slices.Equal(macs, p.macs) {
 		return nil
 	}
 	skip, keep := bpf.RetConstant{}, bpf.RetConstant{Val: maxFrame}
@@ -53,8 +53,11 @@ func (p *port) setFilter(macs []address) error {
 	for _, mac := range macs {
 		program = append(program, bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(mac[2:]), SkipFalse: 1}, keep)
 	}
-	p.macs = macs
-	return p.attach(append(program, skip))
+	err := p.attach(append(program, skip))
+	if err == nil {
+		p.macs = append([]address{}, macs...)
+	}
+	return err
 }
 
 // run reads until the file is closed.
@@ -94,13 +97,13 @@ func (p *port) expire(now time.Duration) {
 	p.queue.trim(now)
 }
 
-// take removes and returns all frames that have arrived for an address.
-func (p *port) take(mac address) []frame {
+// after returns the frames for an address that have arrived after some time.
+func (p *port) after(mac address, at time.Duration) []frame {
 	if p.flush() != nil {
 		return nil // the port has left its bridge
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.queue.trim(fencing.Boot())
-	return p.queue.take(mac)
+	return p.queue.after(mac, at)
 }

@@ -52,7 +52,7 @@ func (b *Buffer) Replay(ctx context.Context, a *raftstate.Assignment, gap ipc.Ga
 	}
 	b.workers.Go(func() {
 		eachNIC(g.peer, func(ctx context.Context, number int, n nic) (int, error) {
-			return b.fetch(ctx, g.peer, request{Guest: name, NIC: number}, gap, c.tapSockets[n.tap])
+			return b.fetch(ctx, c, g.peer, request{Guest: name, NIC: number, Term: g.replayed}, n, gap)
 		})
 	})
 	b.workers.Go(func() {
@@ -83,24 +83,25 @@ func (b *Buffer) replay(ctx context.Context, c captures, n nic, gap ipc.Gap) (co
 				continue
 			}
 			var frames [][]byte
-			for _, f := range p.take(n.mac) {
+			for _, f := range p.after(n.mac, gap.From-inFlight-1) {
 				// The sender may have moved too, and the bridge must not learn its old port again.
 				if on, _ := b.fdb.portsOf(station{id.bridge, f.source()}); f.missed(gap) && (len(on) == 0 || slices.Contains(on, id.index)) {
 					frames = append(frames, f.data)
 				}
 			}
-			count, err = count+len(frames), errors.Join(err, inBursts(frames, func(burst [][]byte) error { return p.injector.inject(id.index, burst) }))
+			count, err = count+len(frames), errors.Join(err, inBursts(frames, func(f []byte) error { return p.injector.inject(id.index, f) }))
 		}
 	}
 	return count, err
 }
 
-// inBursts passes frames to send. A burst that fails does not stop the others.
-func inBursts(frames [][]byte, send func(burst [][]byte) error) (err error) {
-	for burst := range slices.Chunk(frames, burstFrames) {
-		if err = cmp.Or(err, send(burst)); len(burst) == burstFrames {
+// inBursts passes frames to send. One that fails does not stop the others.
+func inBursts(frames [][]byte, send func(frame []byte) error) (err error) {
+	for i, f := range frames {
+		if i > 0 && i%burstFrames == 0 {
 			time.Sleep(burstInterval)
 		}
+		err = cmp.Or(err, send(f))
 	}
 	return err
 }
