@@ -21,6 +21,7 @@ func TestSavedStateIsThatOfThePause(t *testing.T) {
 	}{
 		"as the host does": {2, false},
 		"each its own":     {4, true},
+		"many, with rings": {6, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var pauses, asleep atomic.Int64
