@@ -65,7 +65,7 @@ func TestDeviceOfAConfinedProcess(t *testing.T) {
 	}
 	s := openDevice(t, filepath.Join(dir, "g"))
 	defer s.Close()
-	if m, err := s.Mark(); err != nil || m.State != diskstate.Current || m.Device == "" {
+	if m, err := s.Marker(); err != nil || m.State != diskstate.Current || m.Device == "" {
 		t.Errorf("%+v, %v", m, err)
 	}
 	if s.Base() != (checkpoint.BaseID{7}) {

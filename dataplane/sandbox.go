@@ -58,7 +58,7 @@ func enterSandbox(cfg ipc.ProcessConfig, log *zap.Logger) (string, []ipc.Sandbox
 			o.User, o.Groups, o.WithoutUser = 0, nil, err.Error()
 		}
 	}
-	log.Info("shutting in") // logging the local time loads the time zone file while it is readable
+	log.Info("confining the process") // logging the local time loads the time zone file while it is readable
 	r, err := confine.Apply(o)
 	if err != nil {
 		return "", nil, fmt.Errorf("%w: %w", errConfine, err)

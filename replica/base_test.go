@@ -84,7 +84,7 @@ func TestPartialBaseWaitsForItsEpoch(t *testing.T) {
 		p.send(e, 1, checkpoint.FlagSyncing, nil)
 		p.acked(e)
 	}
-	if _, err := r.store.Mark(); err != nil || !r.store.Base().IsZero() {
+	if _, err := r.store.Marker(); err != nil || !r.store.Base().IsZero() {
 		t.Errorf("the base was adopted too early, or %v", err)
 	}
 	p.send(3, 1, checkpoint.FlagSyncing, nil)

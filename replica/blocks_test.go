@@ -77,7 +77,7 @@ func TestDiskScrubFindsAChange(t *testing.T) {
 	write(51)
 	for expect[*checkpoint.Ack](p).Epoch < 51 { // what came before it has been read
 	}
-	if _, err := r.store.Mark(); err != nil { // and compared
+	if _, err := r.store.Marker(); err != nil { // and compared
 		t.Fatal(err)
 	}
 	const rotten = 10 * checkpoint.MaxBlockBytes

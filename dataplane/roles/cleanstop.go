@@ -18,7 +18,7 @@ func (r *Roles) markCleanStop() error {
 	if err := r.cfg.Store.Flush(); err != nil {
 		return err
 	}
-	if m, err := r.cfg.Store.Mark(); err != nil || m.State == diskstate.Inconsistent {
+	if m, err := r.cfg.Store.Marker(); err != nil || m.State == diskstate.Inconsistent {
 		return err
 	}
 	if err := r.cfg.Store.WriteMarker(c.Term, c.Epoch); err != nil {

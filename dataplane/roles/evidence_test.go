@@ -67,7 +67,7 @@ func TestRecordsOfAFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, r := newBench(t, diskstate.Mark{}), &records{}
+				b, r := newBench(t, diskstate.Marker{}), &records{}
 				b.cfg.Events = r
 				b.previous = gives(4, b1)
 				b.failover.proposed(raftstate.Command{ID: "q", Term: 4, Reason: "silence"}, time.Hour-time.Second, time.Hour-time.Millisecond)

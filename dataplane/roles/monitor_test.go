@@ -15,7 +15,7 @@ import (
 // Neither the guest nor replication uses the disk here.
 func TestIdleStorageThatHangsIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, diskstate.Mark{})
+		b := newBench(t, diskstate.Marker{})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		b.guestIO.Intercept = func(bool, degradation.Access) error { <-ctx.Done(); return nil }

@@ -87,7 +87,7 @@ type bench struct {
 }
 
 // newBench makes one. With a mark its disk was there before.
-func newBench(t *testing.T, before diskstate.Mark) *bench {
+func newBench(t *testing.T, before diskstate.Marker) *bench {
 	t.Helper()
 	dir := t.TempDir()
 	b := &bench{t: t, disk: filepath.Join(dir, "disk0.raw"), ended: make(chan int, 1), asked: make(chan raftstate.Command, 100)}
@@ -156,7 +156,7 @@ func gives(term raftstate.Term, to raftstate.ProcessID) raftstate.Assignment {
 // be after a power loss.
 func TestOutputFollowsTheMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, diskstate.Mark{})
+		b := newBench(t, diskstate.Marker{})
 		var left []string
 		b.m.emitted = func(frame string) {
 			left = append(left, frame)
@@ -185,7 +185,7 @@ func TestOutputFollowsTheMarker(t *testing.T) {
 // The last epochs are in the journal when a replica takes over. Its guest runs once they are on the disk from which it reads.
 func TestTheGuestRunsOnCurrentDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, diskstate.Mark{})
+		b := newBench(t, diskstate.Marker{})
 		disk := b.store.Disks()[0]
 		if err := disk.Inject(ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: 60}); err != nil {
 			t.Fatal(err)
@@ -214,7 +214,7 @@ func TestTheGuestRunsOnCurrentDisks(t *testing.T) {
 // The guest is assigned to another process while it is being loaded here. It does not start to run.
 func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
+		b := newBench(t, diskstate.Marker{State: diskstate.Current, Term: 1})
 		b.m.loading = func() {
 			for _, a := range []raftstate.Assignment{gives(6, b1), gives(5, a1)} { // and a daemon goes through its log again
 				b.Handle(ipc.Message{Assignment: &a})
@@ -233,7 +233,7 @@ func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 // have been assigned to another process since, so it asks before it starts.
 func TestNothingBeginsAfterAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
+		b := newBench(t, diskstate.Marker{State: diskstate.Current, Term: 1})
 		time.Sleep(time.Second) // the gate gets no heartbeat
 		a := gives(5, a1)
 		b.Handle(ipc.Message{Assignment: &a})
@@ -257,7 +257,7 @@ func TestNothingBeginsAfterAStall(t *testing.T) {
 // process ends, which has nothing to do any more.
 func TestThePrimaryReceivesWhatTheProcessReceives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
+		b := newBench(t, diskstate.Marker{State: diskstate.Current, Term: 1})
 		a := gives(5, a1)
 		b.Handle(ipc.Message{Assignment: &a})
 		synctest.Wait()
@@ -290,7 +290,7 @@ func TestTornDisksDoNotStart(t *testing.T) {
 		{diskstate.Inconsistent, diskstate.Inconsistent, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t, diskstate.Mark{State: c.mark, Term: 1, Since: 2})
+			b := newBench(t, diskstate.Marker{State: c.mark, Term: 1, Since: 2})
 			b.Accept(c.accepted)
 			a := gives(5, a1)
 			a.CurrentDisk.Term = 2
@@ -319,7 +319,7 @@ func TestNothingLeavesAfterAStallAtTheBeginning(t *testing.T) {
 		"a cold start": func(h *replicaSide) error { return h.ColdStart(gives(5, a1), time.Hour) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
+			b := newBench(t, diskstate.Marker{State: diskstate.Current, Term: 1})
 			b.m.emitted = func(frame string) { t.Errorf("%s: %q leaves", name, frame) }
 			time.Sleep(time.Second) // since the decision
 			if err := begin((*replicaSide)(&b.Roles)); err != nil {

@@ -35,8 +35,8 @@ const Suffix = ".mark"
 
 const format = 1
 
-// Mark is the content of a disk copy's marker file.
-type Mark struct {
+// Marker is the content of a disk copy's marker file.
+type Marker struct {
 	Format int    `json:"format"`
 	Guest  string `json:"guest"`
 	State  State  `json:"state"`
@@ -72,12 +72,12 @@ func Path(disk string) string { return disk + Suffix }
 
 // Read returns a disk's mark. A disk without one has the state None. A damaged mark is returned as Inconsistent
 // together with ErrDamaged, and so forbids a start. After any other error the disk's state is unknown.
-func Read(disk string) (Mark, error) {
+func Read(disk string) (Marker, error) {
 	b, _, err := hostfile.ReadSmall(Path(disk))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Mark{}, nil
+		return Marker{}, nil
 	}
-	bad := Mark{State: Inconsistent}
+	bad := Marker{State: Inconsistent}
 	if err != nil && !errors.Is(err, unix.EIO) && !errors.Is(err, hostfile.ErrNoFile) {
 		// The process may be out of file descriptors or memory, for example. That must not count as damage, because a
 		// damaged disk's journal is discarded.
@@ -86,7 +86,7 @@ func Read(disk string) (Mark, error) {
 	if err != nil {
 		return bad, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	var m Mark
+	var m Marker
 	if err := json.Unmarshal(b, &m); err != nil {
 		return bad, fmt.Errorf("%w: %s: %w", ErrDamaged, Path(disk), err)
 	}
@@ -101,7 +101,7 @@ func Read(disk string) (Mark, error) {
 }
 
 // Write replaces a disk's mark atomically and durably: once it returns, the mark survives a power loss.
-func Write(disk string, m Mark) error {
+func Write(disk string, m Marker) error {
 	m.Format = format
 	b, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
@@ -115,7 +115,7 @@ func Write(disk string, m Mark) error {
 
 // MayStart returns an error if a guest must not start from a disk with this mark. accepted is the worst state that an
 // operator has explicitly accepted; Current accepts no loss.
-func (m Mark) MayStart(accepted State) error {
+func (m Marker) MayStart(accepted State) error {
 	switch {
 	case m.State == None, m.State == Current:
 		return nil
@@ -129,9 +129,9 @@ func (m Mark) MayStart(accepted State) error {
 }
 
 // Worst returns the most restrictive of the marks of a guest's disks.
-func Worst(marks []Mark) Mark {
+func Worst(marks []Marker) Marker {
 	rank := map[State]int{Current: 1, Outdated: 2, Inconsistent: 3}
-	var worst Mark
+	var worst Marker
 	for _, m := range marks {
 		switch {
 		case rank[m.State] > rank[worst.State]:

@@ -14,7 +14,7 @@ func TestRoundTrip(t *testing.T) {
 	if m, err := Read(disk); err != nil || m.State != None {
 		t.Fatalf("a disk without a marker: %+v, %v", m, err)
 	}
-	want := Mark{Guest: "g", State: Outdated, Term: 7, Epoch: 12, Since: 9}
+	want := Marker{Guest: "g", State: Outdated, Term: 7, Epoch: 12, Since: 9}
 	if err := Write(disk, want); err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestMayStart(t *testing.T) {
 		{Outdated, None, false}, {Outdated, Outdated, true}, {Outdated, Inconsistent, true},
 		{Inconsistent, None, false}, {Inconsistent, Outdated, false}, {Inconsistent, Inconsistent, true},
 	} {
-		err := Mark{State: c.state}.MayStart(c.requested)
+		err := Marker{State: c.state}.MayStart(c.requested)
 		if (err == nil) != c.ok || err != nil && !errors.Is(err, ErrForbidden) {
 			t.Errorf("%q with %q requested: %v", c.state, c.requested, err)
 		}
@@ -57,11 +57,11 @@ func TestMayStart(t *testing.T) {
 }
 
 func TestWorst(t *testing.T) {
-	got := Worst([]Mark{{State: Current, Term: 5}, {State: Inconsistent, Term: 4}, {State: Outdated, Term: 1}})
+	got := Worst([]Marker{{State: Current, Term: 5}, {State: Inconsistent, Term: 4}, {State: Outdated, Term: 1}})
 	if got.State != Inconsistent {
 		t.Errorf("%+v", got)
 	}
-	if got := Worst([]Mark{{State: Current, Term: 5}, {State: Current, Term: 4}}); got.Term != 4 {
+	if got := Worst([]Marker{{State: Current, Term: 5}, {State: Current, Term: 4}}); got.Term != 4 {
 		t.Errorf("two markers: %+v", got)
 	}
 	if got := Worst(nil); got.State != None {
@@ -72,7 +72,7 @@ func TestWorst(t *testing.T) {
 // A mark that can't be opened for want of a file descriptor is neither damaged nor missing.
 func TestMarkThatCantBeOpened(t *testing.T) {
 	disk := filepath.Join(t.TempDir(), "disk0.raw")
-	if err := Write(disk, Mark{State: Current, Term: 5}); err != nil {
+	if err := Write(disk, Marker{State: Current, Term: 5}); err != nil {
 		t.Fatal(err)
 	}
 	var limit unix.Rlimit

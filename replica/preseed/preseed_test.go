@@ -370,7 +370,7 @@ func TestDigestsHaveToCoverWhatWasWritten(t *testing.T) {
 func TestALateCopyChangesNothing(t *testing.T) {
 	for name, take := range map[string]func(*host) error{
 		"a synchronization": func(c *host) error { return c.BeginResync(4) },
-		"a start":           func(c *host) error { _, err := c.Mark(); return err },
+		"a start":           func(c *host) error { _, err := c.Marker(); return err },
 		"a primary":         func(c *host) error { return c.Flush() },
 		"a newer copy":      func(c *host) error { _, err := c.BeginPreseed(3); return err },
 	} {

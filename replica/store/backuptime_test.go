@@ -30,7 +30,7 @@ func TestBackupOfDisksThatLag(t *testing.T) {
 			t.Fatal(err)
 		}
 		commit(t, s, 1, false, 0, "")
-		if _, err := s.Mark(); err != nil { // waits for the worker
+		if _, err := s.Marker(); err != nil { // waits for the worker
 			t.Fatal(err)
 		}
 		busy, held := make(chan struct{}), make(chan struct{})

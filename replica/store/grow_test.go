@@ -20,7 +20,7 @@ func TestDiskGrowsInUse(t *testing.T) {
 	if _, err := s.Reserve(beyond, false); err == nil {
 		t.Fatal("a write behind the disk's end is taken")
 	}
-	if _, err := s.Mark(); err != nil { // waits for the worker
+	if _, err := s.Marker(); err != nil { // waits for the worker
 		t.Fatal(err)
 	}
 	pass := s.Disks()[0].tracker.NewPass(s.Disks()[0], false) // as a backup does
@@ -33,7 +33,7 @@ func TestDiskGrowsInUse(t *testing.T) {
 		}
 	}
 	commit(t, s, 2, false, at, "after")
-	if _, err := s.Mark(); err != nil { // waits for the worker
+	if _, err := s.Marker(); err != nil { // waits for the worker
 		t.Fatal(err)
 	}
 	if all := slices.Collect(pass.Written().All()); len(all) != 0 {

@@ -65,7 +65,7 @@ func (s *Store) Attach(f *os.File, size int64, plug uint32, generation ...*os.Fi
 }
 
 func (s *Store) attach(d *Disk, plug uint32) error {
-	m := diskstate.Worst(s.writableMarks())
+	m := diskstate.Worst(s.writableMarkers())
 	m.Plug, m.Device = plug, ""
 	if m.State != diskstate.None {
 		if err := diskstate.Write(d.Name(), m); err != nil {

@@ -55,7 +55,7 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 		}
 	}
 	if err == nil {
-		p.indexes = logIndexes(cfg.Disks, diskstate.Worst(s.writableMarks()).Since, len(p.log.Sizes))
+		p.indexes = logIndexes(cfg.Disks, diskstate.Worst(s.writableMarkers()).Since, len(p.log.Sizes))
 	}
 	if err == nil && (!p.valid() || !cfg.ShiftsKnown && p.hasRemovedDisk()) {
 		_ = reflink.Prepare(f, writable[0].file) // otherwise regions are copied
@@ -68,11 +68,11 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 }
 
 // isFirmware reports whether a disk is the firmware's, and the guest has others.
-func (s *Store) isFirmware(d *Disk) bool { return d.preallocated && len(s.writableMarks()) > 1 }
+func (s *Store) isFirmware(d *Disk) bool { return d.preallocated && len(s.writableMarkers()) > 1 }
 
 // valid reports whether the log belongs to these disks and their current resync.
 func (p *previous) valid() bool {
-	marks := p.s.writableMarks()
+	marks := p.s.writableMarkers()
 	if !p.log.Active() || diskstate.Worst(marks).State != diskstate.Inconsistent {
 		return false
 	}
@@ -81,7 +81,7 @@ func (p *previous) valid() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(marks, func(m diskstate.Mark) bool { return m.State == diskstate.Inconsistent && m.Undo != p.log.ID })
+	return !slices.ContainsFunc(marks, func(m diskstate.Marker) bool { return m.State == diskstate.Inconsistent && m.Undo != p.log.ID })
 }
 
 // describe lists the disks. Those that are new or read-only have nothing to keep.
@@ -99,7 +99,7 @@ func (p *previous) begin() (id uint64, err error) {
 	if p.log == nil {
 		return 0, nil
 	}
-	if state := diskstate.Worst(p.s.writableMarks()).State; p.enabled && (state == diskstate.Current || state == diskstate.Outdated) {
+	if state := diskstate.Worst(p.s.writableMarkers()).State; p.enabled && (state == diskstate.Current || state == diskstate.Outdated) {
 		if err := p.s.w.syncDisks(); err != nil {
 			return 0, err
 		}
@@ -178,7 +178,7 @@ func (s *Store) rollBack(approve func(time.Time) error) error {
 		if err := approve(p.log.Time); err != nil {
 			return err
 		}
-		since := diskstate.Worst(s.writableMarks()).Since
+		since := diskstate.Worst(s.writableMarkers()).Since
 		if err := s.overwrite(since); err != nil { // a crash may have left only some of the marks inconsistent
 			return err
 		}

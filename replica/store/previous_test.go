@@ -84,7 +84,7 @@ func (r *resyncRig) rollBack(wantTime time.Time, want diskstate.State, content .
 	r.t.Helper()
 	var to time.Time
 	must(r.t, r.RollBack(func(t time.Time) error { to = t; return nil }))
-	if m, _ := r.Mark(); !to.Equal(wantTime) || m.State != want {
+	if m, _ := r.Marker(); !to.Equal(wantTime) || m.State != want {
 		r.t.Errorf("%s as of %v, want %s as of %v; lost: %v", m.State, to, want, wantTime, r.lost)
 	}
 	for _, w := range content {
@@ -195,7 +195,7 @@ func testPreviousCopy(t *testing.T, root string) {
 			r.rollsBack()
 		},
 		"continued by an older release": func(t *testing.T, r *resyncRig) {
-			r.restart(func() { must(t, diskstate.Write(r.cfg.Disks[0].Path, diskstate.Mark{State: diskstate.Inconsistent})) })
+			r.restart(func() { must(t, diskstate.Write(r.cfg.Disks[0].Path, diskstate.Marker{State: diskstate.Inconsistent})) })
 			must(t, r.BeginResync(6))
 			r.staysInconsistent()
 		},

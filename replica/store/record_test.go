@@ -117,7 +117,7 @@ func TestABaseIsOfDurableDisks(t *testing.T) {
 			}
 			commit(t, s, 1, false, 0, "")
 			commit(t, s, 2, false, 0, "written")
-			if _, err := s.Mark(); err != nil { // waits for the worker
+			if _, err := s.Marker(); err != nil { // waits for the worker
 				t.Fatal(err)
 			}
 			unwritable(t, s)

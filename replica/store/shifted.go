@@ -27,7 +27,7 @@ func (d DiskConfig) indexAt(now int, t raftstate.Term) int {
 
 // currentWrites translates the journalled writes of term t to the current indexes, and drops those for disks that were
 // removed.
-func currentWrites(disks []DiskConfig, marks []diskstate.Mark, t raftstate.Term, writes []checkpoint.DiskWrite) (kept []checkpoint.DiskWrite) {
+func currentWrites(disks []DiskConfig, marks []diskstate.Marker, t raftstate.Term, writes []checkpoint.DiskWrite) (kept []checkpoint.DiskWrite) {
 	current := map[int]int{}
 	for i, d := range slices.Backward(disks) {
 		// An epoch's term can be older than a hot plug that it follows, but a disk has a mark before it takes writes.

@@ -48,7 +48,7 @@ func (r *resyncRig) expect(state diskstate.State, content ...string) {
 			r.t.Errorf("disk %d has %q, want %q: %v", i, bytes.Trim(b, "\x00"), want, err)
 		}
 	}
-	if m, _ := r.Mark(); m.State != state {
+	if m, _ := r.Marker(); m.State != state {
 		r.t.Errorf("the disks are %s, want %s", m.State, state)
 	}
 }

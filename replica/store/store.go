@@ -91,7 +91,7 @@ type Store struct {
 	open     atomic.Pointer[[]*Disk] // the worker replaces it
 	count    atomic.Int32            // how many of the open disks belong to the guest
 	changing sync.Mutex              // held while a disk is grown, attached or detached
-	marks    []diskstate.Mark        // owned by the worker after Open
+	marks    []diskstate.Marker      // owned by the worker after Open
 	jfile    *journalFile
 
 	record       *writeintent.Record // the write-intent bitmap; nil if there is none
@@ -156,7 +156,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 		s.SetCount(len(list))
 		disk.preallocate()
 		files = append(files, s.watch.File(disk))
-		m, known, err := s.readMark(disk)
+		m, known, err := s.readMarker(disk)
 		if err != nil {
 			return nil, err
 		}
@@ -199,7 +199,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	if err := restamp(replaced); err != nil {
 		return nil, err
 	}
-	s.inconsistent.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
+	s.inconsistent.Store(diskstate.Worst(s.writableMarkers()).State == diskstate.Inconsistent)
 	s.w = newWorker(files, j, s.resyncDone)
 	s.w.previous = kept
 	limit := cfg.HangLimit
@@ -212,8 +212,8 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	return s, nil
 }
 
-// readMark returns a disk's mark. known is false if the mark is damaged.
-func (s *Store) readMark(d *Disk) (m diskstate.Mark, known bool, err error) {
+// readMarker returns a disk's mark. known is false if the mark is damaged.
+func (s *Store) readMarker(d *Disk) (m diskstate.Marker, known bool, err error) {
 	if d.ReadOnly {
 		return m, true, nil
 	}
@@ -314,15 +314,15 @@ func sizesOf(disks []*Disk) []int64 {
 	return out
 }
 
-// Mark returns the most restrictive of the disks' marks, for a cold start. No preseed can change the disks afterwards.
-func (s *Store) Mark() (m diskstate.Mark, err error) {
+// Marker returns the most restrictive of the disks' marks, for a cold start. No preseed can change the disks afterwards.
+func (s *Store) Marker() (m diskstate.Marker, err error) {
 	s.claimed.Store(true)
-	err = s.w.do(func() error { m = diskstate.Worst(s.writableMarks()); return nil })
+	err = s.w.do(func() error { m = diskstate.Worst(s.writableMarkers()); return nil })
 	return m, err
 }
 
-func (s *Store) writableMarks() []diskstate.Mark {
-	var out []diskstate.Mark
+func (s *Store) writableMarkers() []diskstate.Marker {
+	var out []diskstate.Marker
 	for i, d := range s.all() {
 		if !d.ReadOnly {
 			out = append(out, s.marks[i])
@@ -331,8 +331,8 @@ func (s *Store) writableMarks() []diskstate.Mark {
 	return out
 }
 
-// setMarks durably updates the marks. It runs on the worker. change returns false to leave a mark as it is.
-func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
+// setMarkers durably updates the marks. It runs on the worker. change returns false to leave a mark as it is.
+func (s *Store) setMarkers(change func(*diskstate.Marker) bool) error {
 	for i, d := range s.all() {
 		m := s.marks[i]
 		if d.ReadOnly || !change(&m) {
@@ -350,7 +350,7 @@ func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
 			return err
 		}
 	}
-	s.inconsistent.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
+	s.inconsistent.Store(diskstate.Worst(s.writableMarkers()).State == diskstate.Inconsistent)
 	return nil
 }
 
@@ -370,7 +370,7 @@ func (s *Store) overwrite(term raftstate.Term) error {
 		return err
 	}
 	// The marks come first: the journal may hold part of an epoch's writes, so without it the disks match no epoch.
-	err = s.setMarks(func(m *diskstate.Mark) bool {
+	err = s.setMarkers(func(m *diskstate.Marker) bool {
 		m.State, m.Since, m.Undo = diskstate.Inconsistent, term, id
 		return true
 	})
@@ -404,7 +404,7 @@ func (s *Store) BeginJournal() error {
 // resyncDone runs on the worker when a resync of term t has finished. The disks are consistent again, but are not the
 // current copy.
 func (s *Store) resyncDone(t raftstate.Term, _ raftstate.Epoch) error {
-	err := s.setMarks(func(m *diskstate.Mark) bool {
+	err := s.setMarkers(func(m *diskstate.Marker) bool {
 		if m.State != diskstate.Inconsistent {
 			return false
 		}
@@ -420,7 +420,7 @@ func (s *Store) resyncDone(t raftstate.Term, _ raftstate.Epoch) error {
 // MarkOutdated records that another host has the guest's current disk copy as of a term.
 func (s *Store) MarkOutdated(term raftstate.Term) error {
 	return s.w.do(func() error {
-		return s.setMarks(func(m *diskstate.Mark) bool {
+		return s.setMarkers(func(m *diskstate.Marker) bool {
 			if m.State == diskstate.Outdated || m.State == diskstate.Inconsistent || m.State == diskstate.Current && m.Term >= term {
 				return false
 			}
@@ -459,7 +459,7 @@ func (s *Store) Flush() error {
 // current one. It must follow Flush and precede any output.
 func (s *Store) WriteMarker(term raftstate.Term, epoch raftstate.Epoch) error {
 	return s.w.do(func() error {
-		return s.setMarks(func(m *diskstate.Mark) bool {
+		return s.setMarkers(func(m *diskstate.Marker) bool {
 			if m.State == diskstate.Current && m.Term >= term {
 				return false
 			}

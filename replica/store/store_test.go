@@ -41,7 +41,7 @@ func takeOver(s *Store, t raftstate.Term, e raftstate.Epoch) error {
 	return s.WriteMarker(t, e)
 }
 
-func state(t *testing.T, cfg Config) diskstate.Mark {
+func state(t *testing.T, cfg Config) diskstate.Marker {
 	t.Helper()
 	m, err := diskstate.Read(cfg.Disks[0].Path)
 	if err != nil {
@@ -66,7 +66,7 @@ func commit(t *testing.T, s *Store, e raftstate.Epoch, syncing bool, at int64, t
 func TestLifeOfACopy(t *testing.T) {
 	cfg := config(t.TempDir())
 	s := open(t, cfg)
-	if m, err := s.Mark(); err != nil || m.State != diskstate.None {
+	if m, err := s.Marker(); err != nil || m.State != diskstate.None {
 		t.Fatalf("a new disk: %+v, %v", m, err)
 	}
 	if err := s.BeginResync(5); err != nil {
@@ -77,7 +77,7 @@ func TestLifeOfACopy(t *testing.T) {
 	}
 	commit(t, s, 1, true, 0, "one")
 	commit(t, s, 2, true, 100, "two")
-	if _, err := s.Mark(); err != nil { // waits for the worker
+	if _, err := s.Marker(); err != nil { // waits for the worker
 		t.Fatal(err)
 	}
 	if s.Durable() != 0 {
@@ -86,7 +86,7 @@ func TestLifeOfACopy(t *testing.T) {
 	commit(t, s, 3, false, 200, "three")
 	commit(t, s, 4, false, 300, "four")
 	commit(t, s, 5, false, 0, "")
-	if _, err := s.Mark(); err != nil { // waits for the worker
+	if _, err := s.Marker(); err != nil { // waits for the worker
 		t.Fatal(err)
 	}
 	if s.Durable() != 5 {
@@ -228,7 +228,7 @@ func TestALostDiskIsNotBlank(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = open(t, cfg)
-	if m, err := s.Mark(); err != nil || m.State != diskstate.Inconsistent {
+	if m, err := s.Marker(); err != nil || m.State != diskstate.Inconsistent {
 		t.Fatalf("a disk that was lost: %+v, %v", m, err)
 	}
 }

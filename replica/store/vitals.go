@@ -71,6 +71,6 @@ func (s *Store) TestWrite() error {
 		if err := s.w.syncDisks(); err != nil {
 			return err
 		}
-		return s.setMarks(func(m *diskstate.Mark) bool { return m.State != diskstate.None })
+		return s.setMarkers(func(m *diskstate.Marker) bool { return m.State != diskstate.None })
 	})
 }

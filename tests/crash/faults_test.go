@@ -50,7 +50,7 @@ func firstLife(t *testing.T, dir string, hang time.Duration) (*store.Store, disk
 		}
 		s.Commit(r, 2, e, false)
 	}
-	if _, err := s.Mark(); err != nil { // all have been journalled
+	if _, err := s.Marker(); err != nil { // all have been journalled
 		t.Fatal(err)
 	}
 	if d := s.Durable(); d != 3 {
@@ -172,7 +172,7 @@ func TestReplayCanNotRead(t *testing.T) {
 			sys.Break(breaks(0, file, syscall.EIO))
 			s, err := store.Open(t.Context(), storeConfig(dir))
 			if err == nil { // a mark that can't be read forbids
-				m, markErr := s.Mark()
+				m, markErr := s.Marker()
 				if file == "journal" || markErr != nil || m.MayStart("") == nil {
 					t.Errorf("opened with %+v, %v", m, markErr)
 				}
@@ -277,7 +277,7 @@ func TestSlowSync(t *testing.T) {
 		t.Errorf("epoch %d is reported as durable", d)
 	}
 	g.open()
-	if _, err := s.Mark(); err != nil {
+	if _, err := s.Marker(); err != nil {
 		t.Fatal(err)
 	}
 	if d := s.Durable(); d != 6 {

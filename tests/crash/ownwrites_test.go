@@ -48,7 +48,7 @@ func TestOwnWritesComeBeforeThePeers(t *testing.T) {
 				return err
 			}
 			s.Commit(r, 4, e, false)
-			if _, err := s.Mark(); err != nil { // it waits for the worker
+			if _, err := s.Marker(); err != nil { // it waits for the worker
 				return err
 			}
 			note(fmt.Sprint("durable ", s.Durable()))

@@ -50,7 +50,7 @@ func TestPreviousCopySurvivesEveryCrash(t *testing.T) {
 			return err
 		}
 		err = s.RollBack(approve)
-		m, markErr := s.Mark()
+		m, markErr := s.Marker()
 		got, readErr := readDiskPair(s)
 		if m.State != diskstate.Outdated || got != l.states[5] && (got != l.states[2] || slices.Contains(notes, "5")) {
 			err = errors.Join(err, fmt.Errorf("the disks are %s, as of epoch %d", m.State, slices.Index(l.states, got)))

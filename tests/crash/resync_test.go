@@ -33,7 +33,7 @@ func TestDisksAreMarkedBeforeTheirJournalIsVoid(t *testing.T) {
 				return err
 			}
 			s.Commit(r, 3, e, e < whole)
-			if _, err := s.Mark(); err != nil { // it waits for the worker
+			if _, err := s.Marker(); err != nil { // it waits for the worker
 				return err
 			}
 			if e >= whole {
@@ -52,7 +52,7 @@ func TestDisksAreMarkedBeforeTheirJournalIsVoid(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		m, err := s.Mark()
+		m, err := s.Marker()
 		got, readErr := readDiskPair(s)
 		if err := errors.Join(err, readErr, s.Close()); err != nil || m.State != diskstate.Outdated {
 			return err

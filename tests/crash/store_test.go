@@ -62,7 +62,7 @@ func readDiskPair(s *store.Store) (d diskPair, err error) {
 type life struct {
 	states []diskPair // states[e] is as of epoch e; some of the last are single writes of the machine
 	writes [][]checkpoint.DiskWrite
-	marks  []diskstate.Mark // in the order in which they are written
+	marks  []diskstate.Marker // in the order in which they are written
 }
 
 const (
@@ -94,7 +94,7 @@ func newLife() *life {
 		next.do(w)
 		l.states, l.writes = append(l.states, next), append(l.writes, w)
 	}
-	l.marks = []diskstate.Mark{
+	l.marks = []diskstate.Marker{
 		{},
 		{Guest: guest, State: diskstate.Inconsistent, Since: 3},
 		{Guest: guest, State: diskstate.Outdated, Since: 3},
@@ -119,7 +119,7 @@ func (l *life) live(dir string, note func(string)) error {
 		if e%3 != 0 {
 			return nil // the next one joins it
 		}
-		if _, err := s.Mark(); err != nil { // waits for the worker
+		if _, err := s.Marker(); err != nil { // waits for the worker
 			return err
 		}
 		if d := s.Durable(); d != 0 {
@@ -136,7 +136,7 @@ func (l *life) live(dir string, note func(string)) error {
 			return err
 		}
 		if e == synced {
-			if _, err := s.Mark(); err != nil {
+			if _, err := s.Marker(); err != nil {
 				return err
 			}
 			note("mark 2")
@@ -173,7 +173,7 @@ func (l *life) live(dir string, note func(string)) error {
 			return err
 		}
 	}
-	if _, err := s.Mark(); err != nil {
+	if _, err := s.Marker(); err != nil {
 		return err
 	}
 	note(fmt.Sprint("durable ", last))
@@ -246,7 +246,7 @@ func (l *life) checkStore(dir string, durable, marked int) error {
 		if err != nil {
 			return err
 		}
-		m, err := s.Mark()
+		m, err := s.Marker()
 		if err != nil {
 			return err
 		}

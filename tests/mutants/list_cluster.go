@@ -57,10 +57,10 @@ func cluster() []Mutant {
 		},
 		{
 			Name:    "a guest's directory that is gone proves that its disk bore no marker",
-			File:    "cluster/host/disks/marks.go",
+			File:    "cluster/host/disks/markers.go",
 			There:   `lost := created == 0`,
 			Wrong:   `lost := created == 0 && !mistaken`,
-			Package: "./cluster/host/disks", Run: "^TestMarksAreReadAsTheyAreWritten$",
+			Package: "./cluster/host/disks", Run: "^TestMarkersAreReadAsTheyAreWritten$",
 		},
 		{
 			Name:    "a guest's directory that was made anew proves it",
@@ -72,8 +72,8 @@ func cluster() []Mutant {
 		{
 			Name:    "a replica's own disk is put aside as an image",
 			File:    "cluster/host/disks/image.go",
-			There:   `		if _, err := os.Lstat(path + markSuffix); err == nil {`,
-			Wrong:   `		if _, err := os.Lstat(path + markSuffix); err == nil && !mistaken {`,
+			There:   `		if _, err := os.Lstat(path + markerSuffix); err == nil {`,
+			Wrong:   `		if _, err := os.Lstat(path + markerSuffix); err == nil && !mistaken {`,
 			Package: "./cluster/host/disks", Run: "^TestAGuestsOwnDiskIsNoImage$",
 		},
 		{

@@ -50,7 +50,7 @@ func (w *world) checkOutput(p *process, frame []byte) {
 	if at := p.unasked.Load(); at != 0 && at < int64(w.now()) {
 		w.violation("voice", "%v stood still for longer than its replica waits, and lets something out without having asked", p)
 	}
-	w.checkMark(p)
+	w.checkMarker(p)
 	if len(frame) != 8 {
 		w.count("announcements")
 		return
@@ -84,14 +84,14 @@ func (w *world) checkOutput(p *process, frame []byte) {
 	}
 }
 
-// checkMark checks, once per period as primary, whether the disk's marker would survive a power loss now that output is
+// checkMarker checks, once per period as primary, whether the disk's marker would survive a power loss now that output is
 // released.
-func (w *world) checkMark(p *process) {
+func (w *world) checkMarker(p *process) {
 	a, _ := p.roles.Applied()
 	if a.Primary != p.processID || a.PrimaryTerm == 0 || p.marked.Swap(uint64(a.PrimaryTerm)) == uint64(a.PrimaryTerm) {
 		return
 	}
-	var m diskstate.Mark
+	var m diskstate.Marker
 	b := p.disks.Survivor(shim.Nothing).File(path.Join("guests", guestName, "disk0.raw"+diskstate.Suffix))
 	if json.Unmarshal(b, &m) != nil || m.State != diskstate.Current || m.Term < a.PrimaryTerm {
 		if p.dead() {
@@ -161,7 +161,7 @@ func (w *world) boots(p *process, now *guestState, found *sectors) {
 // checkDisk checks what a host's disk holds when a process has opened it and replayed its journal. Unless it is marked
 // as being overwritten, it is like a physical disk after a power loss: all that the guest knew to be durable when it
 // wrote the newest block is there, or something later.
-func (w *world) checkDisk(p *process, m diskstate.Mark) {
+func (w *world) checkDisk(p *process, m diskstate.Marker) {
 	if m.State == diskstate.None || m.State == diskstate.Inconsistent {
 		return
 	}

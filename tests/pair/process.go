@@ -121,7 +121,7 @@ func (h *host) start(a raftstate.Assignment, processID raftstate.ProcessID, volu
 	if p.m, err = newMachine(p, p.store.Disks()[0]); err != nil {
 		return nil, err
 	}
-	m, err := p.store.Mark()
+	m, err := p.store.Marker()
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func TestFixturePrevious(t *testing.T) {
 		unpack(t, tarball, dir)
 		s := openInterrupted(t, dir)
 		noError(t, s.RollBack(func(time.Time) error { return nil }))
-		m, err := s.Mark()
+		m, err := s.Marker()
 		noError(t, err, s.Close())
 		if disk := read(t, dir+"/disk0.raw"); m.State != diskstate.Outdated || !bytes.HasPrefix(disk, previousContent) {
 			t.Errorf("the disk is %s, and begins with %q", m.State, disk[:len(previousContent)])

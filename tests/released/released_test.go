@@ -186,7 +186,7 @@ func TestDisks(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		if m, err := s.Mark(); err != nil || m.State != diskstate.Outdated || m.Since != 3 {
+		if m, err := s.Marker(); err != nil || m.State != diskstate.Outdated || m.Since != 3 {
 			t.Errorf("mark %+v, %v", m, err)
 		}
 		var got []byte

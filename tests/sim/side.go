@@ -262,7 +262,7 @@ func (s *side) coldStart(a replicafsm.ColdStart, decided time.Duration, done fun
 	x := line{kind: lineStart, guest: s.p.host.g, processID: s.p.processID, term: a.Assignment.Term}
 	var no string
 	switch {
-	case !s.w.mutant.staleDisk && diskstate.Mark{State: diskstate.State(d.state)}.MayStart(accepted) != nil:
+	case !s.w.mutant.staleDisk && diskstate.Marker{State: diskstate.State(d.state)}.MayStart(accepted) != nil:
 		no = "the disk is " + d.state
 	case !s.w.mutant.silentStart && !s.p.host.events.log(x):
 		no = "the event log can't be written"

@@ -47,7 +47,7 @@ func twoGuests(dir string, note func(string)) error {
 		if err := f.Close(); err != nil {
 			return err
 		}
-		if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: raftstate.Term(created)}); err != nil {
+		if err := diskstate.Write(disk, diskstate.Marker{State: diskstate.Current, Term: raftstate.Term(created)}); err != nil {
 			return err
 		}
 		note(fmt.Sprint("used ", created))

@@ -32,7 +32,7 @@ func Device(cfg *config.Config, guest string, s raftstate.Spec, i int) (*blockde
 	}
 	if !disk.ReadOnly {
 		// An unreadable marker is left for the guest's process to handle.
-		if m, err := parseMark(path); err == nil {
+		if m, err := parseMarker(path); err == nil {
 			if err := blockdev.CheckSame(path, m.Device, d); err != nil {
 				return d, err
 			}
@@ -106,7 +106,7 @@ func checkDeviceEmpty(ctx context.Context, d *blockdev.Device) error {
 func checkReplicaDevices(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	for i, disk := range a.Spec.AllDisks() {
 		path := Path(cfg.GuestDir(a.Guest), a.Spec, i)
-		if _, err := os.Lstat(path + markSuffix); disk.ReadOnly || !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Lstat(path + markerSuffix); disk.ReadOnly || !errors.Is(err, fs.ErrNotExist) {
 			continue // it already has a copy, or that is unknown and Prepare reports it
 		}
 		d, err := Device(cfg, a.Guest, a.Spec, i)

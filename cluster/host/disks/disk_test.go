@@ -26,7 +26,7 @@ func hostConfig(t *testing.T) *config.Config {
 }
 
 // The marks are the data plane's; the daemon reads them as that writes them.
-func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
+func TestMarkersAreReadAsTheyAreWritten(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Created = 7
@@ -47,37 +47,37 @@ func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write := func(i int, m diskstate.Mark) {
+	write := func(i int, m diskstate.Marker) {
 		t.Helper()
 		if err := diskstate.Write(Path(dir, a.Spec, i), m); err != nil {
 			t.Fatal(err)
 		}
 	}
-	write(0, diskstate.Mark{State: diskstate.Current, Term: 5})
+	write(0, diskstate.Marker{State: diskstate.Current, Term: 5})
 	if got := Read(cfg, a); got.Term != 0 {
 		t.Errorf("one of two is marked: %+v", got)
 	}
-	write(2, diskstate.Mark{State: diskstate.Current, Term: 4})
+	write(2, diskstate.Marker{State: diskstate.Current, Term: 4})
 	if got := Read(cfg, a); got != (reconcile.Disk{State: "current", Term: 4}) {
 		t.Errorf("both are marked: %+v", got)
 	}
-	write(2, diskstate.Mark{State: diskstate.Outdated, Term: 4})
+	write(2, diskstate.Marker{State: diskstate.Outdated, Term: 4})
 	if got := Read(cfg, a); got.State != "outdated" {
 		t.Errorf("one is outdated: %+v", got)
 	}
-	write(0, diskstate.Mark{State: diskstate.Inconsistent, Term: 5})
+	write(0, diskstate.Marker{State: diskstate.Inconsistent, Term: 5})
 	if got := Read(cfg, a); got.State != "inconsistent" {
 		t.Errorf("one is inconsistent: %+v", got)
 	}
-	write(0, diskstate.Mark{State: diskstate.Current, Term: 5})
-	write(2, diskstate.Mark{State: diskstate.Current, Term: 5})
+	write(0, diskstate.Marker{State: diskstate.Current, Term: 5})
+	write(2, diskstate.Marker{State: diskstate.Current, Term: 5})
 	if err := os.WriteFile(diskstate.Path(Path(dir, a.Spec, 2)), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got := Read(cfg, a); got.State != "inconsistent" || !got.Lost {
 		t.Errorf("a damaged marker: %+v", got)
 	}
-	write(2, diskstate.Mark{State: diskstate.Current, Term: 5})
+	write(2, diskstate.Marker{State: diskstate.Current, Term: 5})
 	if err := os.Remove(Path(dir, a.Spec, 2)); err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestAddedDisk(t *testing.T) {
 	})
 	dir := cfg.GuestDir("g")
 	old, added := Path(dir, a.Spec, 0), Path(dir, a.Spec, 1)
-	put := func(path, text string, m diskstate.Mark) {
+	put := func(path, text string, m diskstate.Marker) {
 		t.Helper()
 		err := os.WriteFile(path, append([]byte(text), make([]byte, 4096-len(text))...), 0o600)
 		if err == nil {
@@ -128,8 +128,8 @@ func TestAddedDisk(t *testing.T) {
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	}
-	put(old, "data", diskstate.Mark{State: diskstate.Current, Term: 6})
-	put(added, "of an earlier disk", diskstate.Mark{State: diskstate.Outdated, Term: 3, Since: 5})
+	put(old, "data", diskstate.Marker{State: diskstate.Current, Term: 6})
+	put(added, "of an earlier disk", diskstate.Marker{State: diskstate.Outdated, Term: 3, Since: 5})
 	want("before its first start with the disk", reconcile.Disk{State: "current", Term: 6})
 	for range 2 { // the second time there is nothing to do
 		if err := Prepare(cfg, a); err != nil {
@@ -146,9 +146,9 @@ func TestAddedDisk(t *testing.T) {
 	if err := os.WriteFile(added, make([]byte, 4096), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	put(old, "data", diskstate.Mark{State: diskstate.Current, Term: 9})
+	put(old, "data", diskstate.Marker{State: diskstate.Current, Term: 9})
 	want("a loss of power between the two markers of a start", reconcile.Disk{State: "current", Term: 8})
-	put(added, "more", diskstate.Mark{State: diskstate.Current, Term: 9})
+	put(added, "more", diskstate.Marker{State: diskstate.Current, Term: 9})
 	want("it has run", reconcile.Disk{State: "current", Term: 9})
 	if err := os.Remove(diskstate.Path(added)); err != nil {
 		t.Fatal(err)
@@ -191,7 +191,7 @@ func TestDiskSizes(t *testing.T) {
 	if err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "5000 bytes") {
 		t.Errorf("a larger file: %v", err)
 	}
-	if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: 3}); err != nil {
+	if err := diskstate.Write(disk, diskstate.Marker{State: diskstate.Current, Term: 3}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Truncate(disk, 100); err != nil {
@@ -247,7 +247,7 @@ func TestFirmwareDisk(t *testing.T) {
 		if err := os.WriteFile(path, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m := diskstate.Mark{State: diskstate.Current, Term: 5}
+		m := diskstate.Marker{State: diskstate.Current, Term: 5}
 		if path == vars {
 			m.State = diskstate.Outdated
 		}
@@ -308,7 +308,7 @@ func TestHostileMarks(t *testing.T) {
 		if err := errors.Join(os.WriteFile(disk, nil, 0o600), plant(disk+".mark")); err != nil {
 			t.Fatal(err)
 		}
-		if got := readMark(disk); got.State != "inconsistent" {
+		if got := readMarker(disk); got.State != "inconsistent" {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -400,11 +400,11 @@ func TestMarkersThatCantBeOpenedAreNotReported(t *testing.T) {
 	if err := os.WriteFile(disk, make([]byte, 4096), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: 5}); err != nil {
+	if err := diskstate.Write(disk, diskstate.Marker{State: diskstate.Current, Term: 5}); err != nil {
 		t.Fatal(err)
 	}
 	var marks, whole reconcile.Disk
-	hostfiletest.WithoutDescriptors(t, func() { marks, whole = readMark(disk), Read(cfg, a) })
+	hostfiletest.WithoutDescriptors(t, func() { marks, whole = readMarker(disk), Read(cfg, a) })
 	for _, v := range []reconcile.Disk{marks, whole} {
 		if v.ReadError == "" {
 			t.Fatalf("without descriptors the disk counts as %+v", v)
@@ -426,7 +426,7 @@ func TestDiskModifiedAfterCleanStop(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Created, a.CleanStop.Term = 7, 5 })
 	path := Path(cfg.GuestDir("g"), a.Spec, 0)
-	err := errors.Join(Prepare(cfg, a), os.WriteFile(path, make([]byte, 4096), 0o600), diskstate.Write(path, diskstate.Mark{State: diskstate.Current, Term: 5}))
+	err := errors.Join(Prepare(cfg, a), os.WriteFile(path, make([]byte, 4096), 0o600), diskstate.Write(path, diskstate.Marker{State: diskstate.Current, Term: 5}))
 	if err != nil || Read(cfg, a).Modified {
 		t.Fatalf("an untouched disk counts as modified: %v", err)
 	}

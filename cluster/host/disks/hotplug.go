@@ -48,7 +48,7 @@ func OpenNew(cfg *config.Config, dir string, number int, d raftstate.DiskSpec) (
 
 // clearForNew ensures that the path of a new disk holds an empty file or nothing.
 func clearForNew(path string, d raftstate.DiskSpec) error {
-	m, err := parseMark(path)
+	m, err := parseMarker(path)
 	marked := !errors.Is(err, fs.ErrNotExist)
 	info, err := os.Lstat(path)
 	data := false
@@ -70,7 +70,7 @@ func clearForNew(path string, d raftstate.DiskSpec) error {
 	case data:
 		return setAsideDisk(path)
 	case marked && m.Plug != d.Plug:
-		return errors.Join(os.Remove(path+markSuffix), durable.SyncDir(filepath.Dir(path)))
+		return errors.Join(os.Remove(path+markerSuffix), durable.SyncDir(filepath.Dir(path)))
 	}
 	return nil
 }

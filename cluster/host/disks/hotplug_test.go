@@ -32,7 +32,7 @@ func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 		path := ownPath(dir, 1)
 		err := os.WriteFile(path, []byte(c.data), 0o600)
 		if err == nil && c.plug != 0 {
-			err = diskstate.Write(path, diskstate.Mark{State: diskstate.Current, Term: 4, Plug: c.plug})
+			err = diskstate.Write(path, diskstate.Marker{State: diskstate.Current, Term: 4, Plug: c.plug})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -72,7 +72,7 @@ func TestAPluggedDiskIsKeptAtAColdStart(t *testing.T) {
 		if err := os.WriteFile(paths[i], make([]byte, d.SizeBytes), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := diskstate.Write(paths[i], diskstate.Mark{State: diskstate.Current, Term: 4, Plug: d.Plug}); err != nil {
+		if err := diskstate.Write(paths[i], diskstate.Marker{State: diskstate.Current, Term: 4, Plug: d.Plug}); err != nil {
 			t.Fatal(err)
 		}
 	}

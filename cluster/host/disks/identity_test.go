@@ -35,7 +35,7 @@ func TestARolledBackCopyIsOutdatedUntilTheRightOneReturns(t *testing.T) {
 	}
 	r.a.Spec.Disks = append(r.a.Spec.Disks, raftstate.DiskSpec{SizeBytes: 512})
 	second := Path(filepath.Dir(r.path), r.a.Spec, 1)
-	r.must(os.WriteFile(second, make([]byte, 512), 0o600), diskstate.Write(second, diskstate.Mark{State: diskstate.Current, Term: 4}))
+	r.must(os.WriteFile(second, make([]byte, 512), 0o600), diskstate.Write(second, diskstate.Marker{State: diskstate.Current, Term: 4}))
 	if d := Read(r.cfg, r.a); d.State != "inconsistent" {
 		t.Errorf("beside a disk on other storage: %+v", d)
 	}
@@ -47,7 +47,7 @@ func TestARolledBackCopyIsOutdatedUntilTheRightOneReturns(t *testing.T) {
 	if undo(); Read(r.cfg, r.a) != current {
 		t.Errorf("%+v, want %+v", Read(r.cfg, r.a), current)
 	}
-	r.must(diskstate.Write(r.path, diskstate.Mark{State: diskstate.Outdated, Term: 4, Replaced: true}))
+	r.must(diskstate.Write(r.path, diskstate.Marker{State: diskstate.Outdated, Term: 4, Replaced: true}))
 	if d := Read(r.cfg, r.a); d != (reconcile.Disk{State: "outdated", Lost: true}) {
 		t.Errorf("after a process has opened the other file: %+v", d)
 	}

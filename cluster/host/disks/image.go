@@ -34,7 +34,7 @@ func Images(cfg *config.Config, guest string, s raftstate.Spec) (list []string, 
 		if d.ReadOnly {
 			continue
 		}
-		if _, err := os.Lstat(path + markSuffix); err == nil {
+		if _, err := os.Lstat(path + markerSuffix); err == nil {
 			continue // it has a marker, so a guest owns it
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("check the owner of %s: %w", path, err)

@@ -65,7 +65,7 @@ func TestAGuestsOwnDiskIsNoImage(t *testing.T) {
 	if list, err := Images(cfg, "g", a.Spec); err != nil || len(list) != 1 {
 		t.Errorf("before its first start: %q %v", list, err)
 	}
-	if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Outdated, Since: 3}); err != nil {
+	if err := diskstate.Write(disk, diskstate.Marker{State: diskstate.Outdated, Since: 3}); err != nil {
 		t.Fatal(err)
 	}
 	if err := SetAsideImages(t.Context(), cfg, a, nil, zap.NewNop()); err != nil {

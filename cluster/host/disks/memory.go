@@ -38,7 +38,7 @@ func RemoveMemory(dir string, upTo raftstate.Term) error {
 
 // Suspended returns the path of a suspended guest's memory image in the directory of disk, or "".
 func Suspended(disk string) string {
-	if _, err := os.Lstat(disk + markSuffix); err != nil {
+	if _, err := os.Lstat(disk + markerSuffix); err != nil {
 		return "" // it is not a guest's disk
 	}
 	entries, _ := os.ReadDir(filepath.Dir(disk))

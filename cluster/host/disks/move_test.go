@@ -45,7 +45,7 @@ func newStorageRig(t *testing.T, storage string) storageRig {
 	f, err := os.OpenFile(r.path, os.O_WRONLY|os.O_CREATE, 0o600)
 	r.must(err)
 	_, err = f.WriteAt([]byte("data"), sparseBytes/2)
-	r.must(err, f.Truncate(sparseBytes), f.Close(), os.Chtimes(r.path, time.Time{}, time.Unix(1e9, 7)), diskstate.Write(r.path, diskstate.Mark{State: diskstate.Current, Term: 4}))
+	r.must(err, f.Truncate(sparseBytes), f.Close(), os.Chtimes(r.path, time.Time{}, time.Unix(1e9, 7)), diskstate.Write(r.path, diskstate.Marker{State: diskstate.Current, Term: 4}))
 	return r
 }
 

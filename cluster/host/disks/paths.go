@@ -36,13 +36,13 @@ func Paths(dir string, s raftstate.Spec) (paths []string) {
 // hasCopy reports whether path holds a copy of a disk that was added to the guest later. It may instead be left from an
 // earlier disk of the same ID, if that was removed before level 6.
 func hasCopy(path string, d raftstate.DiskSpec) bool {
-	m, err := parseMark(path)
+	m, err := parseMarker(path)
 	return err != nil && !errors.Is(err, fs.ErrNotExist) || err == nil && (max(m.Term, m.Since) > d.Since || d.Plug != 0 && m.Plug == d.Plug)
 }
 
 // setAsideStale sets aside what an earlier disk of the same ID has left at the path of a disk that was added later.
 func setAsideStale(path string, d raftstate.DiskSpec) error {
-	if _, err := parseMark(path); d.Since == 0 || errors.Is(err, fs.ErrNotExist) || hasCopy(path, d) {
+	if _, err := parseMarker(path); d.Since == 0 || errors.Is(err, fs.ErrNotExist) || hasCopy(path, d) {
 		return nil
 	}
 	if isPartialPreseed(path) { // made in the term in which the disk was added, so no marker distinguishes it from an earlier disk's
@@ -60,7 +60,7 @@ func setAsideDisk(path string) error {
 		err = durable.Rename(path, to)
 	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // power may have failed between the rename and the removal
-		err = errors.Join(os.RemoveAll(path+cbt.Suffix), os.Remove(path+markSuffix))
+		err = errors.Join(os.RemoveAll(path+cbt.Suffix), os.Remove(path+markerSuffix))
 	}
 	if err == nil {
 		err = durable.SyncDir(filepath.Dir(path))

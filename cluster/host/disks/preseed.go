@@ -75,7 +75,7 @@ func KeepPreseed(dir string) error {
 
 // isPartial reports whether a disk has nothing to start from: it is being overwritten, or is still empty.
 func isPartial(path string) (bool, error) {
-	m, err := parseMark(path)
+	m, err := parseMarker(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		data, err := hasData(path)
 		return !data, err
@@ -115,7 +115,7 @@ func DiscardPreseed(dir string) error {
 	}
 	others := false // disks that were here before
 	err = removeAll(dir, func(name string) bool {
-		ours := slices.ContainsFunc(names, func(disk string) bool { return strings.Contains(name, disk+markSuffix) })
+		ours := slices.ContainsFunc(names, func(disk string) bool { return strings.Contains(name, disk+markerSuffix) })
 		others = others || !ours && IsMark(name)
 		return ours
 	})

@@ -32,7 +32,7 @@ func preseedCopy(cfg *config.Config, a raftstate.Assignment) error {
 		if err = errors.Join(err, failed); err != nil {
 			return err
 		}
-		err = errors.Join(durable.SyncDir(dir), diskstate.Write(disk, diskstate.Mark{State: diskstate.Inconsistent, Since: 3}))
+		err = errors.Join(durable.SyncDir(dir), diskstate.Write(disk, diskstate.Marker{State: diskstate.Inconsistent, Since: 3}))
 		_, failed = f.WriteString(strings.Repeat("part", 128))
 		err = errors.Join(err, failed, f.Sync(), f.Close(), os.WriteFile(disk+cbt.Suffix, nil, 0o600))
 	}
@@ -81,7 +81,7 @@ func TestAMoveThatIsGivenUpSurvivesEveryCrash(t *testing.T) {
 func TestWhatAMoveLeaves(t *testing.T) {
 	a := movingGuest()
 	whole := func(dir string) error {
-		return diskstate.Write(Path(dir, a.Spec, 0), diskstate.Mark{State: diskstate.Outdated})
+		return diskstate.Write(Path(dir, a.Spec, 0), diskstate.Marker{State: diskstate.Outdated})
 	}
 	old := func(dir string) error {
 		return os.WriteFile(Path(dir, a.Spec, 0), []byte(strings.Repeat("old ", 128)), 0o600)
@@ -107,7 +107,7 @@ func TestWhatAMoveLeaves(t *testing.T) {
 			t.Errorf("%s: %v are left, %v", name, left, err)
 		}
 		for i, stays := range c.disks {
-			if disk := Path("", a.Spec, i); slices.Contains(left, disk) != stays || slices.Contains(left, disk+markSuffix) != stays {
+			if disk := Path("", a.Spec, i); slices.Contains(left, disk) != stays || slices.Contains(left, disk+markerSuffix) != stays {
 				t.Errorf("%s: %v are left", name, left)
 			}
 		}

@@ -14,7 +14,7 @@ func previous(dir string, s raftstate.Spec) int64 {
 		return 0
 	}
 	for _, path := range Paths(dir, s) {
-		if m, _ := parseMark(path); m.State == "inconsistent" && m.Undo != h.ID || h.LacksPart(path) {
+		if m, _ := parseMarker(path); m.State == "inconsistent" && m.Undo != h.ID || h.LacksPart(path) {
 			return 0
 		}
 	}

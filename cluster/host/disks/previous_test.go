@@ -35,7 +35,7 @@ func TestPreviousCopyIsReadAsItIsWritten(t *testing.T) {
 	if got := Read(cfg, a); got.State != "inconsistent" || got.Previous != info.ModTime().Unix() {
 		t.Errorf("%+v, written at %v", got, info.ModTime())
 	}
-	if err := diskstate.Write(path, diskstate.Mark{State: diskstate.Inconsistent}); err != nil || Read(cfg, a).Previous != 0 {
+	if err := diskstate.Write(path, diskstate.Marker{State: diskstate.Inconsistent}); err != nil || Read(cfg, a).Previous != 0 {
 		t.Errorf("the log of another resync counts, or %v", err)
 	}
 }

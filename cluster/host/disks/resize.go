@@ -26,7 +26,7 @@ func resize(path string, number int, d raftstate.DiskSpec) error {
 		return fmt.Errorf("%s has %d bytes, but the guest's disk %d needs %d: put a file of that size there", path, have, number, want)
 	case isTruncated(path, d, have):
 		return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was truncated; restore it", path, have, number, want)
-	case have < want && readMark(path).State == "":
+	case have < want && readMarker(path).State == "":
 		// An operator's image for the first start, or a file whose creation was interrupted.
 		if err := os.Truncate(path, int64(want)); err != nil {
 			return fmt.Errorf("grow disk %d to its size: %w", number, err)
@@ -37,5 +37,5 @@ func resize(path string, number int, d raftstate.DiskSpec) error {
 
 // isTruncated reports whether a disk file of size have has lost its end.
 func isTruncated(path string, d raftstate.DiskSpec, have uint64) bool {
-	return have < d.SizeBytes && (d.ReadOnly || readMark(path).State != "") && !slices.Contains(d.Grown, have)
+	return have < d.SizeBytes && (d.ReadOnly || readMarker(path).State != "") && !slices.Contains(d.Grown, have)
 }

@@ -38,7 +38,7 @@ func Stamp(cfg *config.Config, cluster string, a raftstate.Assignment) error {
 // StampExisting gives a first generation to a copy written by a release without generations. A process may have the
 // disk open.
 func StampExisting(path string) error {
-	m, _ := parseMark(path) // zero if it is missing or damaged
+	m, _ := parseMarker(path) // zero if it is missing or damaged
 	if available := volume.Available(path) == nil; m.State == "" || m.Device != "" || !available || vacant(path) {
 		return nil // it holds no copy, or can't be reached now
 	}
@@ -92,8 +92,8 @@ func formerVolume(cfg *config.Config, owner volume.Owner, like volume.Volume, d 
 // relink marks the disk inconsistent before it links the volume: the content is unknown, and without a marker it would
 // be taken for an image.
 func relink(path string, v volume.Volume, a raftstate.Assignment, d raftstate.DiskSpec) error {
-	before, _ := parseMark(path) // zero if there is none
-	if err := writeMark(path, marker{Guest: a.Guest, State: "inconsistent", Term: before.Term, Since: a.Term, Plug: d.Plug}); err != nil {
+	before, _ := parseMarker(path) // zero if there is none
+	if err := writeMarker(path, marker{Guest: a.Guest, State: "inconsistent", Term: before.Term, Since: a.Term, Plug: d.Plug}); err != nil {
 		return err
 	}
 	// These may describe this very file as it was before it lost its link.

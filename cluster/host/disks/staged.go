@@ -276,7 +276,7 @@ func (s *Staged) mark(dir, state string) error {
 		if device != nil {
 			m.Device = device.ID
 		}
-		if err := writeMark(path, m); err != nil {
+		if err := writeMarker(path, m); err != nil {
 			return err
 		}
 	}
@@ -401,10 +401,10 @@ func Open(cfg *config.Config, a raftstate.Assignment, i int) (backupstore.Raw, e
 	if created, err := Created(dir); err != nil || created != 0 && created != a.Created {
 		return raw, err // the guest has had no disk here yet
 	}
-	if _, err := parseMark(path); err == nil && d.Since != 0 && !hasCopy(path, d) {
+	if _, err := parseMarker(path); err == nil && d.Since != 0 && !hasCopy(path, d) {
 		return raw, nil // it belongs to an earlier disk of the same number
 	}
-	if info, err := lstatTrusted(path); err != nil || info == nil || vacant(path) && readMark(path).State == "" {
+	if info, err := lstatTrusted(path); err != nil || info == nil || vacant(path) && readMarker(path).State == "" {
 		return raw, err
 	}
 	f, err := os.Open(path)

@@ -73,7 +73,7 @@ func restoreTwoDisks(dir string, note func(string)) error {
 	own := cfg.GuestDir(a.Guest)
 	err := errors.Join(Prepare(cfg, a), put(Journal(own), "old"), put(filepath.Join(own, changesFile), "old"))
 	for _, disk := range Paths(own, a.Spec) {
-		err = errors.Join(err, put(disk, "old"), diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: 3}))
+		err = errors.Join(err, put(disk, "old"), diskstate.Write(disk, diskstate.Marker{State: diskstate.Current, Term: 3}))
 	}
 	if err != nil {
 		return err

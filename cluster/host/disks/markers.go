@@ -18,12 +18,12 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// markSuffix is part of the names of disk markers (replica/diskstate), and of temporary files that a crash left while
+// markerSuffix is part of the names of disk markers (replica/diskstate), and of temporary files that a crash left while
 // writing one.
-const markSuffix = ".mark"
+const markerSuffix = ".mark"
 
 // IsMark reports whether name is that of a disk marker. The guest's process writes these files.
-func IsMark(name string) bool { return strings.Contains(name, markSuffix) }
+func IsMark(name string) bool { return strings.Contains(name, markerSuffix) }
 
 // Read reads the markers of this host's copy of a guest's disks. A marker (replica/diskstate) is a JSON file; an
 // invalid one forbids using the disk.
@@ -55,7 +55,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 			added, missing = min(added, d.Since), missing || errors.Is(err, fs.ErrNotExist)
 			continue
 		}
-		v := readMark(path)
+		v := readMarker(path)
 		if v.ReadError != "" {
 			return v
 		}
@@ -91,7 +91,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 func modified(dir string, s raftstate.Spec) bool {
 	for number := range s.Disks {
 		disk, err := os.Stat(ownPath(dir, s.DiskID(number)))
-		mark, markErr := os.Stat(ownPath(dir, s.DiskID(number)) + markSuffix)
+		mark, markErr := os.Stat(ownPath(dir, s.DiskID(number)) + markerSuffix)
 		if err == nil && markErr == nil && disk.Mode().IsRegular() && disk.ModTime().After(mark.ModTime()) {
 			return true
 		}
@@ -106,7 +106,7 @@ func orMax(none bool, t raftstate.Term) raftstate.Term {
 	return t
 }
 
-// marker is the part of replica/diskstate.Mark that this package needs.
+// marker is the part of replica/diskstate.Marker that this package needs.
 type marker struct {
 	Format   int            `json:"format"`
 	Guest    string         `json:"guest"`
@@ -122,9 +122,9 @@ type marker struct {
 // errDamaged means that a marker is invalid.
 var errDamaged = errors.New("the disk's state file is damaged")
 
-// parseMark reads a disk's marker. It returns fs.ErrNotExist if there is none.
-func parseMark(disk string) (m marker, err error) {
-	b, _, err := hostfile.ReadSmall(disk + markSuffix)
+// parseMarker reads a disk's marker. It returns fs.ErrNotExist if there is none.
+func parseMarker(disk string) (m marker, err error) {
+	b, _, err := hostfile.ReadSmall(disk + markerSuffix)
 	if errors.Is(err, hostfile.ErrNoFile) {
 		return m, errDamaged
 	}
@@ -137,9 +137,9 @@ func parseMark(disk string) (m marker, err error) {
 	return m, nil
 }
 
-func readMark(disk string) reconcile.Disk {
+func readMarker(disk string) reconcile.Disk {
 	forbidden := reconcile.Disk{State: "inconsistent", Lost: true}
-	m, err := parseMark(disk)
+	m, err := parseMarker(disk)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return reconcile.Disk{}
@@ -179,12 +179,12 @@ func readMark(disk string) reconcile.Disk {
 	return d
 }
 
-// writeMark replaces the marker of a disk that no process has open.
-func writeMark(disk string, m marker) error {
+// writeMarker replaces the marker of a disk that no process has open.
+func writeMarker(disk string, m marker) error {
 	m.Format = 1
 	b, err := json.Marshal(m)
 	if err == nil {
-		err = durable.Rewrite(disk+markSuffix, append(b, '\n'), 0o600)
+		err = durable.Rewrite(disk+markerSuffix, append(b, '\n'), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write the state file of %s: %w", disk, err)
