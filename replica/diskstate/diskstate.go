@@ -20,7 +20,7 @@ import (
 type State string
 
 const (
-	// None means that no mark was ever written: Pollux has not used the disk.
+	// None means that no marker was ever written: Pollux has not used the disk.
 	None State = ""
 	// Current means that the host ran the guest from the copy as of the marker, and knows of no later primary.
 	Current State = "current"
@@ -61,7 +61,7 @@ type Marker struct {
 
 // Errors of this package.
 var (
-	// ErrDamaged means that a mark cannot be read. Its disk counts as inconsistent.
+	// ErrDamaged means that a marker cannot be read. Its disk counts as inconsistent.
 	ErrDamaged = errors.New("disk marker is damaged")
 	// ErrForbidden means that a guest must not start from a disk copy unless an operator accepts the loss.
 	ErrForbidden = errors.New("disk copy is not known to be current")
@@ -70,7 +70,7 @@ var (
 // Path returns the path of a disk's marker file.
 func Path(disk string) string { return disk + Suffix }
 
-// Read returns a disk's mark. A disk without one has the state None. A damaged mark is returned as Inconsistent
+// Read returns a disk's marker. A disk without one has the state None. A damaged mark is returned as Inconsistent
 // together with ErrDamaged, and so forbids a start. After any other error the disk's state is unknown.
 func Read(disk string) (Marker, error) {
 	b, _, err := hostfile.ReadSmall(Path(disk))
@@ -100,7 +100,7 @@ func Read(disk string) (Marker, error) {
 	return bad, fmt.Errorf("%w: %s has the unknown state %q", ErrDamaged, Path(disk), m.State)
 }
 
-// Write replaces a disk's mark atomically and durably: once it returns, the mark survives a power loss.
+// Write replaces a disk's marker atomically and durably: once it returns, the marker survives a power loss.
 func Write(disk string, m Marker) error {
 	m.Format = format
 	b, err := json.MarshalIndent(m, "", "  ")
@@ -128,7 +128,7 @@ func (m Marker) MayStart(accepted State) error {
 		ErrForbidden, m.State, m.Since, m.Term, m.Epoch)
 }
 
-// Worst returns the most restrictive of the marks of a guest's disks.
+// Worst returns the most restrictive of the markers of a guest's disks.
 func Worst(marks []Marker) Marker {
 	rank := map[State]int{Current: 1, Outdated: 2, Inconsistent: 3}
 	var worst Marker

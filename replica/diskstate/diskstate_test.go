@@ -69,7 +69,7 @@ func TestWorst(t *testing.T) {
 	}
 }
 
-// A mark that can't be opened for want of a file descriptor is neither damaged nor missing.
+// A marker that can't be opened for want of a file descriptor is neither damaged nor missing.
 func TestMarkThatCantBeOpened(t *testing.T) {
 	disk := filepath.Join(t.TempDir(), "disk0.raw")
 	if err := Write(disk, Marker{State: Current, Term: 5}); err != nil {

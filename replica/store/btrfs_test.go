@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
-// A failover rewrites the journal's header and the marks.
+// A failover rewrites the journal's header and the markers.
 func TestFailoverOnAFullBtrfs(t *testing.T) {
 	dir := loopdev.Mount(t, "btrfs", 256<<20)
 	s := open(t, config(dir))

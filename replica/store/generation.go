@@ -104,7 +104,7 @@ func (s *Store) openGenerations() (replaced []*Disk, err error) {
 	return replaced, nil
 }
 
-// replace durably invalidates a mark that describes another file. mixed is true if the guest's data is from different
+// replace durably invalidates a marker that describes another file. mixed is true if the guest's data is from different
 // points in time.
 func replace(d *Disk, m *diskstate.Marker, mixed bool) error {
 	if m.State == diskstate.None {

@@ -31,8 +31,8 @@ func (s *Store) Disks() []*Disk {
 // SetCount sets how many of the open disks belong to the guest. It does not block.
 func (s *Store) SetCount(disks int) { s.count.Store(int32(disks)) }
 
-// Attach adds an empty file as a disk, and takes ownership of it. The file's name must be the one by which its mark is
-// found. Both copies of such a disk are equal from the start, so it gets the mark of the other disks. A linked disk
+// Attach adds an empty file as a disk, and takes ownership of it. The file's name must be the one by which its marker is
+// found. Both copies of such a disk are equal from the start, so it gets the marker of the other disks. A linked disk
 // comes with the files from volume.OpenGeneration.
 func (s *Store) Attach(f *os.File, size int64, plug uint32, generation ...*os.File) (*Disk, error) {
 	s.changing.Lock()
@@ -81,7 +81,7 @@ func (s *Store) attach(d *Disk, plug uint32) error {
 	return nil
 }
 
-// Detach flushes and closes the last disk, which no machine may use any more. Its file and its mark remain.
+// Detach flushes and closes the last disk, which no machine may use any more. Its file and its marker remain.
 func (s *Store) Detach() error {
 	s.changing.Lock()
 	defer s.changing.Unlock()

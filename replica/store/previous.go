@@ -94,7 +94,7 @@ func (p *previous) describe() (disks []undolog.Disk) {
 	return disks
 }
 
-// begin precedes a resync, and returns the ID for the marks. The log of an interrupted resync continues.
+// begin precedes a resync, and returns the ID for the markers. The log of an interrupted resync continues.
 func (p *previous) begin() (id uint64, err error) {
 	if p.log == nil {
 		return 0, nil

@@ -30,7 +30,7 @@ func (d DiskConfig) indexAt(now int, t raftstate.Term) int {
 func currentWrites(disks []DiskConfig, marks []diskstate.Marker, t raftstate.Term, writes []checkpoint.DiskWrite) (kept []checkpoint.DiskWrite) {
 	current := map[int]int{}
 	for i, d := range slices.Backward(disks) {
-		// An epoch's term can be older than a hot plug that it follows, but a disk has a mark before it takes writes.
+		// An epoch's term can be older than a hot plug that it follows, but a disk has a marker before it takes writes.
 		if t >= d.Since || marks[i].State != diskstate.None {
 			current[d.indexAt(i, t)] = i
 		}

@@ -212,7 +212,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	return s, nil
 }
 
-// readMarker returns a disk's mark. known is false if the mark is damaged.
+// readMarker returns a disk's marker. known is false if the marker is damaged.
 func (s *Store) readMarker(d *Disk) (m diskstate.Marker, known bool, err error) {
 	if d.ReadOnly {
 		return m, true, nil
@@ -231,7 +231,7 @@ func (s *Store) readMarker(d *Disk) (m diskstate.Marker, known bool, err error) 
 		return m, false, fmt.Errorf("%w. It is therefore unknown whether the copy is on %s, to which %s points: if it is, remove the marker file", err, d.device.Node(), d.Name())
 	}
 	if d.Created && m.State != diskstate.None {
-		// The mark describes a file that no longer exists. The new one is empty.
+		// The marker describes a file that no longer exists. The new one is empty.
 		m.State, m.Undo = diskstate.Inconsistent, 0
 		if err := diskstate.Write(d.Name(), m); err != nil {
 			return m, false, err
@@ -331,7 +331,7 @@ func (s *Store) writableMarkers() []diskstate.Marker {
 	return out
 }
 
-// setMarkers durably updates the marks. It runs on the worker. change returns false to leave a mark as it is.
+// setMarkers durably updates the markers. It runs on the worker. change returns false to leave a marker as it is.
 func (s *Store) setMarkers(change func(*diskstate.Marker) bool) error {
 	for i, d := range s.all() {
 		m := s.marks[i]
@@ -369,7 +369,7 @@ func (s *Store) overwrite(term raftstate.Term) error {
 	if err != nil {
 		return err
 	}
-	// The marks come first: the journal may hold part of an epoch's writes, so without it the disks match no epoch.
+	// The markers come first: the journal may hold part of an epoch's writes, so without it the disks match no epoch.
 	err = s.setMarkers(func(m *diskstate.Marker) bool {
 		m.State, m.Since, m.Undo = diskstate.Inconsistent, term, id
 		return true

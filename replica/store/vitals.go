@@ -65,7 +65,8 @@ func (s *Store) Probe(w *Watch) {
 	}
 }
 
-// TestWrite does what a failover would wait for, without changing anything: it flushes the disks and rewrites their marks.
+// TestWrite does what a failover would wait for, without changing anything: it flushes the disks and rewrites their
+// markers.
 func (s *Store) TestWrite() error {
 	return s.w.do(func() error {
 		if err := s.w.syncDisks(); err != nil {

@@ -89,7 +89,7 @@ func TestDiskOnADevice(t *testing.T) {
 	}
 }
 
-// markOf writes the mark of a current copy.
+// markOf writes the marker of a current copy.
 func markOf(more string) func(*testing.T, *config.Config, string) {
 	return func(t *testing.T, cfg *config.Config, _ string) {
 		path := filepath.Join(cfg.GuestDir("g"), "disk0.raw.mark")

@@ -25,7 +25,7 @@ func hostConfig(t *testing.T) *config.Config {
 	return &config.Config{Name: "a", StateDir: dir, RunDir: dir}
 }
 
-// The marks are the data plane's; the daemon reads them as that writes them.
+// The markers are the data plane's; the daemon reads them as that writes them.
 func TestMarkersAreReadAsTheyAreWritten(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
@@ -100,7 +100,8 @@ func TestMarkersAreReadAsTheyAreWritten(t *testing.T) {
 	}
 }
 
-// A guest that has run gets one more disk. That its copies have no mark yet is no loss; that they have none any more is one.
+// A guest that has run gets one more disk. That its copies have no marker yet is no loss; that they have none any more
+// is one.
 func TestAddedDisk(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
@@ -218,7 +219,7 @@ func TestDiskSizes(t *testing.T) {
 	}
 }
 
-// TestFirmwareDisk: the firmware's disk is one more, under its own name, and counts for the marks.
+// TestFirmwareDisk: the firmware's disk is one more, under its own name, and counts for the markers.
 func TestFirmwareDisk(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
@@ -260,8 +261,8 @@ func TestFirmwareDisk(t *testing.T) {
 	}
 }
 
-// A host was primary, and its durable marker is one that Raft does not know of. Then the guest's directory is lost, with the data
-// disk that it was on. That a replica's process has made it anew is no proof that there was no marker.
+// A host was primary, and its durable marker is one that Raft does not know of. Then the guest's directory is lost,
+// with the data disk that it was on. That a replica's process has made it anew is no proof that there was no marker.
 func TestLostMarkerStaysLost(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
