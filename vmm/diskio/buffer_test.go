@@ -34,6 +34,8 @@ type nullFile struct {
 
 func (f *nullFile) ReadAt(p []byte, _ int64) (int, error) { clear(p); return len(p), nil }
 
+func (f *nullFile) Sync() error { return nil }
+
 func (f *nullFile) WriteAt(p []byte, _ int64) (int, error) {
 	if f.full.Swap(false) {
 		return len(p) / 2, syscall.ENOSPC
