@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"time"
 )
 
 const (
@@ -72,6 +73,10 @@ func (s *stage) written(ctx context.Context) (epochs uint64, writes int64, err e
 	}
 	r, err := s.command("LEDGER.SYNCED")
 	return counted.Epochs, r.Number, err
+}
+
+func (p *flushProbe) loads(s *stage) []Load {
+	return []Load{s.steady("P10", "flushed writes", time.Second, p.patterns[0].work)}
 }
 
 func (p *flushProbe) rows() []Row {

@@ -22,7 +22,7 @@ import (
 const sampleInterval = 250 * time.Microsecond
 
 // profiledIDs lists the metrics that can be profiled.
-var profiledIDs = []string{"P2a", servingID, "P2c", latencyID, switchID, syncKey, "P7", linkDelayID}
+var profiledIDs = []string{"P2a", servingID, "P2c", latencyID, "P10", switchID, syncKey, "P7", linkDelayID}
 
 func hasProfile(group []metric) bool {
 	return slices.ContainsFunc(group, func(m metric) bool { return slices.Contains(profiledIDs, m.key()) })
