@@ -290,9 +290,9 @@ func TestSigned(t *testing.T) {
 	}
 	forged := other.Sign("order", []byte("stop"))
 	forged.User = "jane"
-	changed, nobodys := s, s
-	changed.Body, nobodys.User = []byte("start"), "jim"
-	for name, bad := range map[string]Signed{"another's": forged, "changed": changed, "nobody's": nobodys, "empty": {}, "no signature": {User: "jane", Body: s.Body}} {
+	changed, anonymous := s, s
+	changed.Body, anonymous.User = []byte("start"), "jim"
+	for name, bad := range map[string]Signed{"another's": forged, "changed": changed, "anonymous": anonymous, "empty": {}, "no signature": {User: "jane", Body: s.Body}} {
 		if who, err := table.Open("order", bad, now); err == nil {
 			t.Errorf("%s: by %s", name, who.Name)
 		}

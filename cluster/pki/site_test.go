@@ -229,7 +229,7 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 			t.Errorf("pollux --api: %v", err)
 		}
 	}
-	troubled := func(subject, want string) {
+	hasProblem := func(subject, want string) {
 		t.Helper()
 		s.reloadIfChanged()
 		if got := textAbout(s, subject); !strings.Contains(got, want) || want == "" && got != "" {
@@ -245,7 +245,7 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	second := certificate(t, root, nil)
 	write(t, s.files.Chain, chainText(second), 0o644)
 	shows(first)
-	troubled("api certificate", "")
+	hasProblem("api certificate", "")
 	write(t, s.files.Key, keyText(t, second.key), 0o600)
 	shows(second)
 
@@ -255,29 +255,29 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	}
 	shows(second)
 	s.now = s.now.Add(mismatchGrace)
-	troubled("api certificate", "the key")
+	hasProblem("api certificate", "the key")
 	if err := s.Check(); err == nil || !strings.Contains(err.Error(), "world-readable") {
 		t.Error(err)
 	}
 	if err := os.Chmod(s.files.Key, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	troubled("api certificate", "")
+	hasProblem("api certificate", "")
 	if err := os.Remove(s.files.Chain); err != nil {
 		t.Fatal(err)
 	}
 	shows(second)
 	s.now = s.now.Add(mismatchGrace)
-	troubled("api certificate", "The old one stays in use until")
+	hasProblem("api certificate", "The old one stays in use until")
 
 	// Its expiry is reported in time.
 	s.now = second.cert.NotAfter.Add(-14 * 24 * time.Hour)
-	troubled("api certificate ends", "expires on")
+	hasProblem("api certificate ends", "expires on")
 	s.now = second.cert.NotAfter.Add(time.Hour)
-	troubled("api certificate ends", "expired on")
+	hasProblem("api certificate ends", "expired on")
 	shows(second)
 	s.now = second.cert.NotAfter.Add(-20 * 24 * time.Hour)
-	troubled("api certificate ends", "") // its renewal is only ten days late
+	hasProblem("api certificate ends", "") // its renewal is only ten days late
 }
 
 // Without a good certificate from the beginning, the API is there as ever.

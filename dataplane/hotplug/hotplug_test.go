@@ -51,10 +51,10 @@ func TestDecide(t *testing.T) {
 			}
 		}
 		reported, ready := c.v.Decide()
-		in, wished := c.v.DesiredStates()[7]
+		in, desired := c.v.DesiredStates()[7]
 		note(len(c.v.Obsolete()) > 0, "gone")
 		note(in, "in")
-		note(wished && !in, "out")
+		note(desired && !in, "out")
 		note(len(ready) > 0, "ready")
 		if reported != nil {
 			note(fmt.Sprint(reported.Wants) == "[3]", "wants")

@@ -64,7 +64,7 @@ func createHugeFile(name string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	_ = unix.Unlinkat(root, name, 0) // nobody can reach it anyway
+	_ = unix.Unlinkat(root, name, 0) // no path leads there anyway
 	return fd, nil
 }
 
