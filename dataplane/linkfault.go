@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"sync"
@@ -187,12 +188,13 @@ func (ls *linkSockets) clearFaultLocked() {
 	ls.fault = nil
 	for i, l := range ls.listeners {
 		if f.Hits(i) {
-			_ = socket.Do(l, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) })
+			_ = socket.Do(l, func(fd int) error { return setMinTTL(fd, 0) })
 		}
 	}
 	for w := range ls.open {
 		if w.cut.Load() {
 			delete(ls.open, w)
+			w.closeDuplicate()
 			w.TCPConn.Close()
 		}
 	}
@@ -204,10 +206,16 @@ func (ls *linkSockets) clearFaultLocked() {
 	close(f.done)
 }
 
-// dropIncoming makes the kernel drop all incoming packets of a socket, including SYN, FIN and RST.
-func dropIncoming(fd int) error {
-	dropAll := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
-	return os.NewSyscallError("attach a filter", unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &dropAll}))
+// dropIncoming makes the kernel drop all incoming packets of a socket, including SYN, FIN and RST. A socket filter would
+// need a capability on recent kernels, so it requires a TTL that Linux does not send with.
+func dropIncoming(fd int) error { return setMinTTL(fd, math.MaxUint8) }
+
+func setMinTTL(fd, ttl int) error {
+	err := unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MINHOPCOUNT, ttl)
+	if err == nil || err == unix.ENOPROTOOPT { // an IPv4 socket
+		err = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MINTTL, ttl)
+	}
+	return os.NewSyscallError("set the minimum TTL", err)
 }
 
 // injectLink injects a link fault at this end at an operator's request, which has already been logged.

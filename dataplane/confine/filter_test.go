@@ -106,6 +106,8 @@ func TestPolicy(t *testing.T) {
 		{"TCP_ULP, which makes it another protocol's", refuse, unix.SYS_SETSOCKOPT, []uint64{5, unix.IPPROTO_TCP, unix.TCP_ULP}},
 		{"TCP_REPAIR", refuse, unix.SYS_SETSOCKOPT, []uint64{5, unix.IPPROTO_TCP, unix.TCP_REPAIR}},
 		{"an option of one level at another", refuse, unix.SYS_SETSOCKOPT, []uint64{5, unix.SOL_SOCKET, unix.TCP_USER_TIMEOUT}},
+		{"IP_MINTTL", allow, unix.SYS_SETSOCKOPT, []uint64{5, unix.IPPROTO_IP, unix.IP_MINTTL}},
+		{"SO_ATTACH_FILTER", refuse, unix.SYS_SETSOCKOPT, []uint64{5, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER}},
 		{"SO_ATTACH_BPF", refuse, unix.SYS_SETSOCKOPT, []uint64{5, unix.SOL_SOCKET, unix.SO_ATTACH_BPF}},
 		{"SO_BINDTODEVICE", refuse, unix.SYS_SETSOCKOPT, []uint64{5, unix.SOL_SOCKET, unix.SO_BINDTODEVICE}},
 		{"IP_OPTIONS", refuse, unix.SYS_SETSOCKOPT, []uint64{5, unix.IPPROTO_IP, unix.IP_OPTIONS}},

@@ -84,10 +84,10 @@ var (
 	setOptions = map[uint32][]uint32{
 		unix.SOL_SOCKET: {
 			unix.SO_KEEPALIVE, unix.SO_LINGER, unix.SO_SNDBUF, unix.SO_RCVBUF, unix.SO_MAX_PACING_RATE,
-			unix.SO_ATTACH_FILTER, unix.SO_DETACH_FILTER, // to inject a link failure (wires.go)
 		},
 		unix.IPPROTO_TCP:  {unix.TCP_NODELAY, unix.TCP_MAXSEG, unix.TCP_KEEPIDLE, unix.TCP_KEEPINTVL, unix.TCP_KEEPCNT, unix.TCP_USER_TIMEOUT},
-		unix.IPPROTO_IPV6: {unix.IPV6_V6ONLY},
+		unix.IPPROTO_IPV6: {unix.IPV6_V6ONLY, unix.IPV6_MINHOPCOUNT},
+		unix.IPPROTO_IP:   {unix.IP_MINTTL}, // like IPV6_MINHOPCOUNT, to inject a link fault (dataplane/linkfault.go)
 	}
 	readOptions = map[uint32][]uint32{
 		unix.SOL_SOCKET:  {unix.SO_ERROR, unix.SO_TYPE, unix.SO_SNDBUF, unix.SO_RCVBUF, unix.SO_MEMINFO},
