@@ -36,8 +36,6 @@ type frame struct {
 func (f frame) destination() address { return address(f.data[headerSize:]) }
 func (f frame) source() address      { return address(f.data[headerSize+len(address{}):]) }
 
-func frameID(data []byte) ipc.FrameID { return ipc.IdentifyFrame(data[headerSize:]) }
-
 // missed reports whether to replay the frame. Near the gap the guest may have it already, and only TCP is sure to
 // discard a duplicate.
 func (f frame) missed(gap ipc.Gap) bool {

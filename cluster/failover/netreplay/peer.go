@@ -25,8 +25,6 @@ const (
 	replyTimeout = time.Second
 	// uplinkInterval is how often the uplinks are read meanwhile.
 	uplinkInterval = 10 * time.Millisecond
-	// maxDelivered limits request.Delivered.
-	maxDelivered = 8192
 )
 
 // request asks for the frames that a NIC has missed. Its times are ages, because the hosts' clocks differ.
@@ -35,11 +33,10 @@ type request struct {
 	NIC   int    `json:"nic"`
 	// Term is the one in which the caller's process became the primary.
 	Term raftstate.Term `json:"term"`
-	// Since and To are those of ipc.Gap.
-	Since time.Duration `json:"since"`
-	To    time.Duration `json:"to"`
-	// Delivered lists the frames that the guest has got on the stream or from earlier replies.
-	Delivered []ipc.FrameID `json:"delivered,omitempty"`
+	// Since, To and Forwarded are those of ipc.Gap.
+	Since     time.Duration `json:"since"`
+	To        time.Duration `json:"to"`
+	Forwarded []ipc.FrameID `json:"forwarded,omitempty"`
 	// Cursor is that of the previous reply.
 	Cursor time.Duration `json:"cursor,omitempty"`
 }
@@ -47,11 +44,11 @@ type request struct {
 type reply struct {
 	// Tap has frames that reached the guest's tap, and so have passed the host's filters.
 	Tap [][]byte `json:"tap,omitempty"`
-	// Uplink has frames that only reached an uplink. A switch can pass on an announcement before it has learned from
-	// it, and the bridge then drops what still arrives.
+	// Uplink has frames that reached an uplink after the guest's announcement, and that the bridge therefore dropped. A
+	// switch can pass on an announcement before it has learned from it.
 	Uplink [][]byte `json:"uplink,omitempty"`
-	// Cursor is the arrival of the last frame that was read from an uplink, on the replying host's clock. Those frames
-	// stay in their queues, because the guest may fail over to that host next.
+	// Cursor is when the last of those or the announcement arrived, on the replying host's clock, or 0. The frames stay
+	// in their queues, because the guest may fail over to that host next.
 	Cursor time.Duration `json:"cursor,omitempty"`
 	// Announced is true if a frame from the guest's new host has arrived.
 	Announced bool `json:"announced,omitempty"`
@@ -64,39 +61,44 @@ type selection struct {
 	reply
 	mac       address       // the guest's
 	since, to time.Duration // on this host's clock
-	// delivered counts the frames of request.Delivered that have not been found at the tap. It also has a key for each
-	// that has.
-	delivered map[ipc.FrameID]int
+	forwarded map[ipc.FrameID]int
 }
 
 func newSelection(q request, mac address, now time.Duration) *selection {
-	s := &selection{reply: reply{Cursor: q.Cursor}, mac: mac, since: now - q.Since, to: now - q.To, delivered: map[ipc.FrameID]int{}}
-	for _, id := range q.Delivered {
-		s.delivered[id]++
+	s := &selection{reply: reply{Cursor: q.Cursor}, mac: mac, since: now - q.Since, to: now - q.To, forwarded: map[ipc.FrameID]int{}}
+	for _, id := range q.Forwarded {
+		s.forwarded[id]++
 	}
 	return s
 }
 
-// add selects the frames that the guest has not got. The uplinks must have been read before the tap.
-func (s *selection) add(uplink, tap []frame) {
-	for _, f := range tap {
+// addTap selects the frames of the tap that the guest has not got.
+func (s *selection) addTap(frames []frame) {
+	for _, f := range frames {
 		if f.at < s.since {
 			continue
 		}
-		switch id := frameID(f.data); {
-		case s.delivered[id] > 0:
-			s.delivered[id]--
+		switch id := ipc.IdentifyFrame(f.data[headerSize:]); {
+		case s.forwarded[id] > 0:
+			s.forwarded[id]--
 		case f.source() == s.mac:
-			s.Announced = s.Announced || f.at >= s.to
+			s.Cursor, s.Announced = cmp.Or(s.Cursor, f.at), s.Announced || f.at >= s.to
 		case f.destination().isGroup() && f.at >= s.to: // it has reached the new tap too
 		default:
-			s.Tap, s.delivered[id] = append(s.Tap, f.data), 0
+			s.Tap = append(s.Tap, f.data)
 		}
 	}
-	for _, f := range uplink {
-		s.Cursor = max(s.Cursor, f.at)
-		if _, delivered := s.delivered[frameID(f.data)]; !delivered && f.at >= s.since {
-			s.Uplink = append(s.Uplink, f.data)
+}
+
+// addUplinks selects the frames that the bridge has dropped.
+func (s *selection) addUplinks(uplinks map[int]*port) {
+	from := s.Cursor
+	if from == 0 {
+		return
+	}
+	for _, p := range uplinks {
+		for _, f := range p.after(s.mac, from) {
+			s.Uplink, s.Cursor = append(s.Uplink, f.data), max(s.Cursor, f.at)
 		}
 	}
 }
@@ -121,19 +123,12 @@ func (b *Buffer) Answer(ctx context.Context, from string, body []byte, lookup fu
 		if a, _ := lookup(q.Guest); a.PrimaryTerm > q.Term { // the frames may be needed for its next failover
 			return reply{Announced: true}, nil
 		}
-		var arrived []frame
-		for _, p := range uplinks {
-			arrived = append(arrived, p.after(n.mac, s.Cursor)...)
-		}
-		wait := uplinkInterval
-		if len(arrived) > 0 {
-			wait = 0
-		}
-		frames, err := c.tapSockets[n.tap].take(wait)
+		frames, err := c.tapSockets[n.tap].take(uplinkInterval)
 		if err != nil {
 			return nil, err
 		}
-		s.add(arrived, frames)
+		s.addTap(frames)
+		s.addUplinks(uplinks)
 	}
 	return s.reply, nil
 }
@@ -156,7 +151,7 @@ func (b *Buffer) fetch(ctx context.Context, c captures, peer string, q request, 
 	if tap == nil {
 		return 0, errors.New("its tap is not captured")
 	}
-	q.Delivered = slices.Clip(gap.Forwarded)
+	q.Forwarded = gap.Forwarded
 	for announced := false; ; {
 		now := fencing.Boot()
 		q.Since, q.To = now-cmp.Or(gap.Since, gap.From), now-gap.To
@@ -167,15 +162,8 @@ func (b *Buffer) fetch(ctx context.Context, c captures, peer string, q request, 
 		if announced = announced || r.Announced; announced && r.empty() {
 			return count, err
 		}
-		frames := slices.Concat(r.Tap, r.Uplink)
-		if slices.ContainsFunc(frames, func(f []byte) bool { return len(f) < minFrame }) {
-			return count, errors.Join(err, errors.New("the reply has a truncated frame"))
-		}
-		count, err = count+len(frames), cmp.Or(err, inBursts(r.Tap, tap.send), inBursts(r.Uplink, b.throughUplink(c, n)))
-		for _, f := range frames {
-			q.Delivered = append(q.Delivered, frameID(f))
-		}
-		q.Cursor, q.Delivered = r.Cursor, q.Delivered[max(0, len(q.Delivered)-maxDelivered):]
+		count, q.Cursor = count+len(r.Tap)+len(r.Uplink), r.Cursor
+		err = cmp.Or(err, inBursts(r.Tap, tap.send), inBursts(r.Uplink, b.throughUplink(c, n)))
 	}
 }
 
@@ -184,6 +172,9 @@ func (b *Buffer) fetch(ctx context.Context, c captures, peer string, q request, 
 func (b *Buffer) throughUplink(c captures, n nic) func(data []byte) error {
 	uplinks := b.uplinks(c, n)
 	return func(data []byte) error {
+		if len(data) < minFrame {
+			return errors.New("a frame is truncated")
+		}
 		on, _ := b.fdb.portsOf(station{c.tapPorts[n.tap].bridge, frame{data: data}.source()})
 		for index, p := range uplinks {
 			if slices.Contains(on, index) || len(on) == 0 && len(uplinks) == 1 {

@@ -15,7 +15,6 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
-	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
@@ -26,10 +25,12 @@ func payloads(frames [][]byte) (all []string) {
 	return all
 }
 
+func frameID(data []byte) ipc.FrameID { return ipc.IdentifyFrame(data[headerSize:]) }
+
 func TestMissedFrames(t *testing.T) {
 	const since, to, now = 2 * time.Second, 4 * time.Second, 5 * time.Second
 	repeated, announcement := datagram(client, "repeated"), packet(guestMAC, broadcast, 0, "")
-	q := request{Since: now - since, To: now - to, Delivered: []ipc.FrameID{frameID(datagram(client, "forwarded")), frameID(repeated)}}
+	q := request{Since: now - since, To: now - to, Forwarded: []ipc.FrameID{frameID(datagram(client, "forwarded")), frameID(repeated)}}
 	frames := []frame{
 		{datagram(client, "old"), since - 1},
 		{announcement, since}, // of an earlier failover
@@ -42,12 +43,11 @@ func TestMissedFrames(t *testing.T) {
 	}
 	want := []string{"repeated", "broadcast", "changed address", "late"}
 	s := newSelection(q, guestMAC, now)
-	s.add([]frame{frames[0], frames[2], frames[3], frames[8], {datagram(client, "dropped"), now}}, frames)
-	if s.Announced || !slices.Equal(payloads(s.Tap), want) || !slices.Equal(payloads(s.Uplink), []string{"dropped"}) {
-		t.Errorf("got %q and %q, announced %v, want %q", payloads(s.Tap), payloads(s.Uplink), s.Announced, want)
+	if s.addTap(frames); s.Announced || !slices.Equal(payloads(s.Tap), want) {
+		t.Errorf("got %q, announced %v, want %q", payloads(s.Tap), s.Announced, want)
 	}
 	s = newSelection(q, guestMAC, now)
-	if s.add(nil, []frame{{announcement, to}}); !s.Announced || !s.empty() {
+	if s.addTap([]frame{{announcement, to}}); !s.Announced || !s.empty() || s.Cursor != to {
 		t.Errorf("after the announcement: %+v", s.reply)
 	}
 }
@@ -92,7 +92,7 @@ func TestOldHostKeepsFramesOfADeadProcess(t *testing.T) {
 	}
 	h.send(h.uplink, tagged(datagram(client, "later"), 20))
 	h.send(h.other, datagram(neighbour, "filtered"))
-	q := request{Guest: "g", Since: time.Hour, To: time.Hour, Cursor: fencing.Boot()}
+	q := request{Guest: "g", Since: time.Hour, To: time.Hour}
 	for from, q := range map[string]request{"c": q, "": {Guest: "none"}, "a": {Guest: "g", NIC: 1}} {
 		if r, err := h.answer(from, q); err == nil {
 			t.Errorf("%q gets %+v for %+v", from, r, q)
@@ -109,7 +109,6 @@ func TestOldHostKeepsFramesOfADeadProcess(t *testing.T) {
 	// The switch still sends a frame here after it has passed on the announcement.
 	h.assignment.Mode, h.assignment.Primary, h.assignment.Replica = raftstate.Solo, h.assignment.Replica, raftstate.ProcessID{}
 	h.refresh()
-	q.Cursor = fencing.Boot()
 	h.send(h.uplink, datagram(client, "last"), packet(guestMAC, broadcast, 0, ""), datagram(client, "dropped"))
 	h.send(h.other, datagram(neighbour, "filtered"))
 	r, err = h.answer("a", q)
@@ -141,7 +140,7 @@ func TestNewHostFetchesUntilTheSwitchHasLearned(t *testing.T) {
 	}
 	tap := h.buffer.tapPorts[taps.Name("g", 0)]
 	h.ask = func(ctx context.Context, member, call string, in, out any) error {
-		if q := in.(request); member != "a" || call != Call || q.Guest != "g" || q.Since < q.To || !slices.Equal(q.Delivered[:1], h.gap.Forwarded) {
+		if q := in.(request); member != "a" || call != Call || q.Guest != "g" || q.Since < q.To || !slices.Equal(q.Forwarded, h.gap.Forwarded) {
 			t.Errorf("%s to %s: %+v", call, member, q)
 		}
 		*out.(*reply), replies = replies[0], replies[1:] // panics if it asks once more
