@@ -173,6 +173,18 @@ func (g *pingedGuest) moveInEveryWay(around func(name string, how func(context.C
 	run("switchover", g.stage.Switchover)
 }
 
+// killWithSlowDaemon checks that no request is lost if the old host's daemon answers late.
+func (g *pingedGuest) killWithSlowDaemon() {
+	host, pid := g.primary()
+	g.move("slow daemon", func(ctx context.Context) error {
+		if err := errors.Join(host.SignalDaemon(unix.SIGSTOP), host.Signal(pid, unix.SIGKILL)); err != nil {
+			return err
+		}
+		g.awaitFrames(ctx, g.moves+1, 500) // half a second of requests
+		return host.SignalDaemon(unix.SIGCONT)
+	})
+}
+
 // switchOverBehindASlowSwitch checks that requests are answered while the switch still sends them to the old host.
 func (g *pingedGuest) switchOverBehindASlowSwitch() {
 	c := newIdleClients(g.t)
@@ -211,6 +223,7 @@ func TestRequestsToTheOldHost(t *testing.T) {
 	g.moveInEveryWay(g.move)
 
 	g.switchOverBehindASlowSwitch()
+	g.killWithSlowDaemon()
 	host, pid := g.primary()
 	g.move("hung process", func(context.Context) error { return host.Signal(pid, unix.SIGSTOP) })
 	uplinktest.Must(t, host.Kill(t.Context(), pid))

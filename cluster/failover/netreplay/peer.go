@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // Call is the name of the RPC with which a new primary fetches frames from the previous primary's host.
@@ -21,15 +22,20 @@ const Call = "missed-frames"
 type AskFunc func(ctx context.Context, member, call string, in, out any) error
 
 const (
-	// replyTimeout is how long a reply waits for a frame.
-	replyTimeout = time.Second
-	// uplinkInterval is how often the uplinks are read meanwhile.
-	uplinkInterval = 10 * time.Millisecond
+	// The old host is polled, so that many guests can share a few connections. The interval begins at minPoll, and
+	// doubles with each empty reply. An empty reply after maxPoll ends the fetch once the guest has announced itself.
+	minPoll = 2 * time.Millisecond
+	maxPoll = 256 * minPoll
+
+	// The old host's clock is read up to clockTries times, until a reading takes less than clockPrecision.
+	clockTries     = 3
+	clockPrecision = 20 * time.Millisecond
 )
 
-// request asks for the frames that a NIC has missed. Its times are ages, because the hosts' clocks differ.
+// request asks for the frames that a NIC has missed. Its times are on the replying host's clock.
 type request struct {
-	Guest string `json:"guest"`
+	// Guest is empty in a request that only reads the clock.
+	Guest string `json:"guest,omitempty"`
 	NIC   int    `json:"nic"`
 	// Term is the one in which the caller's process became the primary.
 	Term raftstate.Term `json:"term"`
@@ -42,74 +48,67 @@ type request struct {
 }
 
 type reply struct {
+	// Now is the replying host's fencing.Boot, if the request was for that.
+	Now time.Duration `json:"now,omitempty"`
 	// Tap has frames that reached the guest's tap, and so have passed the host's filters.
 	Tap [][]byte `json:"tap,omitempty"`
 	// Uplink has frames that reached an uplink after the guest's announcement, and that the bridge therefore dropped. A
 	// switch can pass on an announcement before it has learned from it.
 	Uplink [][]byte `json:"uplink,omitempty"`
-	// Cursor is when the last of those or the announcement arrived, on the replying host's clock, or 0. The frames stay
-	// in their queues, because the guest may fail over to that host next.
+	// Cursor is when the last of those or the announcement arrived, or 0. The frames stay in their queues,
+	// because the guest may fail over to that host next.
 	Cursor time.Duration `json:"cursor,omitempty"`
 	// Announced is true if a frame from the guest's new host has arrived.
 	Announced bool `json:"announced,omitempty"`
 }
 
-func (r reply) empty() bool { return len(r.Tap)+len(r.Uplink) == 0 }
-
-// selection collects the reply to a request.
-type selection struct {
-	reply
-	mac       address       // the guest's
-	since, to time.Duration // on this host's clock
-	forwarded map[ipc.FrameID]int
-}
-
-func newSelection(q request, mac address, now time.Duration) *selection {
-	s := &selection{reply: reply{Cursor: q.Cursor}, mac: mac, since: now - q.Since, to: now - q.To, forwarded: map[ipc.FrameID]int{}}
+// addTap adds the frames of a tap that the guest has not got. mac is the guest's address.
+func (r *reply) addTap(q request, mac address, frames []frame) {
+	forwarded := map[ipc.FrameID]int{}
 	for _, id := range q.Forwarded {
-		s.forwarded[id]++
+		forwarded[id]++
 	}
-	return s
-}
-
-// addTap selects the frames of the tap that the guest has not got.
-func (s *selection) addTap(frames []frame) {
 	for _, f := range frames {
-		if f.at < s.since {
+		if f.at < q.Since {
 			continue
 		}
 		switch id := ipc.IdentifyFrame(f.data[headerSize:]); {
-		case s.forwarded[id] > 0:
-			s.forwarded[id]--
-		case f.source() == s.mac:
-			s.Cursor, s.Announced = cmp.Or(s.Cursor, f.at), s.Announced || f.at >= s.to
-		case f.destination().isGroup() && f.at >= s.to: // it has reached the new tap too
+		case forwarded[id] > 0:
+			forwarded[id]--
+		case f.source() == mac:
+			r.Cursor, r.Announced = cmp.Or(r.Cursor, f.at), r.Announced || f.at >= q.To
+		case f.destination().isGroup() && f.at >= q.To: // it has reached the new tap too
 		default:
-			s.Tap = append(s.Tap, f.data)
+			r.Tap = append(r.Tap, f.data)
 		}
 	}
 }
 
-// addUplinks selects the frames that the bridge has dropped.
-func (s *selection) addUplinks(uplinks map[int]*port) {
-	from := s.Cursor
+// addUplinks adds the frames for an address that the bridge has dropped.
+func (r *reply) addUplinks(uplinks map[int]*port, mac address) {
+	from := r.Cursor
 	if from == 0 {
 		return
 	}
 	for _, p := range uplinks {
-		for _, f := range p.after(s.mac, from) {
-			s.Uplink, s.Cursor = append(s.Uplink, f.data), max(s.Cursor, f.at)
+		for _, f := range p.after(mac, from) {
+			r.Uplink, r.Cursor = append(r.Uplink, f.data), max(r.Cursor, f.at)
 		}
 	}
 }
 
 // Answer handles Call. It returns frames only to the guest's other host, which gets them on the stream anyway. lookup
 // reads this host's log.
-func (b *Buffer) Answer(ctx context.Context, from string, body []byte, lookup func(guest string) (raftstate.Assignment, bool)) (any, error) {
-	now := fencing.Boot()
+func (b *Buffer) Answer(from string, body []byte, lookup func(guest string) (raftstate.Assignment, bool)) (any, error) {
 	var q request
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
+	}
+	if q.Guest == "" {
+		return reply{Now: fencing.Boot()}, nil
+	}
+	if a, _ := lookup(q.Guest); a.PrimaryTerm > q.Term { // the frames may be needed for its next failover
+		return reply{Announced: true}, nil
 	}
 	b.mu.Lock()
 	g, c := b.guests[q.Guest], b.captures
@@ -117,20 +116,11 @@ func (b *Buffer) Answer(ctx context.Context, from string, body []byte, lookup fu
 	if g.peer != from || q.NIC < 0 || q.NIC >= len(g.nics) || c.tapSockets[g.nics[q.NIC].tap] == nil {
 		return nil, fmt.Errorf("%s keeps no frames of NIC %d of guest %q for %s", b.cfg.Name, q.NIC, q.Guest, from)
 	}
-	n := g.nics[q.NIC]
-	s, uplinks := newSelection(q, n.mac, now), b.uplinks(c, n)
-	for s.empty() && fencing.Boot() < now+replyTimeout && ctx.Err() == nil {
-		if a, _ := lookup(q.Guest); a.PrimaryTerm > q.Term { // the frames may be needed for its next failover
-			return reply{Announced: true}, nil
-		}
-		frames, err := c.tapSockets[n.tap].take(uplinkInterval)
-		if err != nil {
-			return nil, err
-		}
-		s.addTap(frames)
-		s.addUplinks(uplinks)
-	}
-	return s.reply, nil
+	n, r := g.nics[q.NIC], reply{Cursor: q.Cursor}
+	frames, err := c.tapSockets[n.tap].take()
+	r.addTap(q, n.mac, frames)
+	r.addUplinks(b.uplinks(c, n), n.mac)
+	return r, err
 }
 
 // uplinks returns the ports of a NIC's bridge that belong to no guest, by interface index.
@@ -151,19 +141,39 @@ func (b *Buffer) fetch(ctx context.Context, c captures, peer string, q request, 
 	if tap == nil {
 		return 0, errors.New("its tap is not captured")
 	}
-	q.Forwarded = gap.Forwarded
-	for announced := false; ; {
-		now := fencing.Boot()
-		q.Since, q.To = now-cmp.Or(gap.Since, gap.From), now-gap.To
+	offset, err := b.clockOffset(ctx, peer)
+	if err != nil {
+		return 0, err
+	}
+	q.Since, q.To, q.Forwarded = cmp.Or(gap.Since, gap.From)+offset, gap.To+offset, gap.Forwarded
+	for announced, pause := false, minPoll/2; ; throttle.Sleep(ctx, pause) {
 		var r reply
 		if failed := b.ask(ctx, peer, Call, q, &r); failed != nil {
 			return count, errors.Join(err, failed)
 		}
-		if announced = announced || r.Announced; announced && r.empty() {
+		err = cmp.Or(err, inBursts(r.Tap, tap.send), inBursts(r.Uplink, b.throughUplink(c, n)))
+		q.Cursor, q.Forwarded, announced = r.Cursor, nil, announced || r.Announced
+		switch frames := len(r.Tap) + len(r.Uplink); {
+		case frames > 0:
+			count, pause = count+frames, minPoll
+		case pause < maxPoll:
+			pause *= 2
+		case announced:
 			return count, err
 		}
-		count, q.Cursor = count+len(r.Tap)+len(r.Uplink), r.Cursor
-		err = cmp.Or(err, inBursts(r.Tap, tap.send), inBursts(r.Uplink, b.throughUplink(c, n)))
+	}
+}
+
+// clockOffset returns what to add to a time of this host for the peer's. It errs towards earlier times, so that a slow
+// call loses no frame.
+func (b *Buffer) clockOffset(ctx context.Context, peer string) (time.Duration, error) {
+	for try := 1; ; try++ {
+		var r reply
+		sent := fencing.Boot()
+		err := b.ask(ctx, peer, Call, request{}, &r)
+		if now := fencing.Boot(); err != nil || now-sent < clockPrecision || try == clockTries {
+			return r.Now - now, err
+		}
 	}
 }
 

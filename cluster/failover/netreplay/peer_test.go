@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
@@ -30,7 +32,7 @@ func frameID(data []byte) ipc.FrameID { return ipc.IdentifyFrame(data[headerSize
 func TestMissedFrames(t *testing.T) {
 	const since, to, now = 2 * time.Second, 4 * time.Second, 5 * time.Second
 	repeated, announcement := datagram(client, "repeated"), packet(guestMAC, broadcast, 0, "")
-	q := request{Since: now - since, To: now - to, Forwarded: []ipc.FrameID{frameID(datagram(client, "forwarded")), frameID(repeated)}}
+	q := request{Since: since, To: to, Forwarded: []ipc.FrameID{frameID(datagram(client, "forwarded")), frameID(repeated)}}
 	frames := []frame{
 		{datagram(client, "old"), since - 1},
 		{announcement, since}, // of an earlier failover
@@ -42,13 +44,12 @@ func TestMissedFrames(t *testing.T) {
 		{datagram(client, "late"), now + 1},
 	}
 	want := []string{"repeated", "broadcast", "changed address", "late"}
-	s := newSelection(q, guestMAC, now)
-	if s.addTap(frames); s.Announced || !slices.Equal(payloads(s.Tap), want) {
-		t.Errorf("got %q, announced %v, want %q", payloads(s.Tap), s.Announced, want)
+	var r, later reply
+	if r.addTap(q, guestMAC, frames); r.Announced || !slices.Equal(payloads(r.Tap), want) {
+		t.Errorf("got %q, announced %v, want %q", payloads(r.Tap), r.Announced, want)
 	}
-	s = newSelection(q, guestMAC, now)
-	if s.addTap([]frame{{announcement, to}}); !s.Announced || !s.empty() || s.Cursor != to {
-		t.Errorf("after the announcement: %+v", s.reply)
+	if later.addTap(q, guestMAC, []frame{{announcement, to}}); !later.Announced || len(later.Tap) > 0 || later.Cursor != to {
+		t.Errorf("after the announcement: %+v", later)
 	}
 }
 
@@ -59,7 +60,7 @@ func newPrimary(t *testing.T) *host {
 	h.buffer.guests = nil
 	h.refresh()
 	h.send(h.guest, packet(guestMAC, broadcast, 0, ""))
-	_, err := h.tapSocket().take(0)
+	_, err := h.tapSocket().take()
 	uplinktest.Must(t, err)
 	return h
 }
@@ -69,7 +70,7 @@ func (h *host) tapSocket() *tapSocket { return h.buffer.tapSockets[taps.Name("g"
 func (h *host) answer(from string, q request) (reply, error) {
 	body, err := json.Marshal(q)
 	uplinktest.Must(h.T, err)
-	r, err := h.buffer.Answer(h.Context(), from, body, func(string) (raftstate.Assignment, bool) { return h.assignment, true })
+	r, err := h.buffer.Answer(from, body, func(string) (raftstate.Assignment, bool) { return h.assignment, true })
 	if err != nil {
 		return reply{}, err
 	}
@@ -92,7 +93,7 @@ func TestOldHostKeepsFramesOfADeadProcess(t *testing.T) {
 	}
 	h.send(h.uplink, tagged(datagram(client, "later"), 20))
 	h.send(h.other, datagram(neighbour, "filtered"))
-	q := request{Guest: "g", Since: time.Hour, To: time.Hour}
+	q := request{Guest: "g"}
 	for from, q := range map[string]request{"c": q, "": {Guest: "none"}, "a": {Guest: "g", NIC: 1}} {
 		if r, err := h.answer(from, q); err == nil {
 			t.Errorf("%q gets %+v for %+v", from, r, q)
@@ -122,7 +123,7 @@ func TestOldHostKeepsFramesOfADeadProcess(t *testing.T) {
 	// The guest has moved back.
 	h.assignment.PrimaryTerm++
 	h.send(h.uplink, datagram(client, "current"))
-	if r, err = h.answer("a", q); err != nil || !r.Announced || !r.empty() {
+	if r, err = h.answer("a", q); err != nil || !r.Announced || len(r.Tap)+len(r.Uplink) > 0 {
 		t.Errorf("an outdated request gets %+v, %v", r, err)
 	}
 }
@@ -136,14 +137,28 @@ func TestNewHostFetchesUntilTheSwitchHasLearned(t *testing.T) {
 	h.send(h.other, packet(neighbour, broadcast, 0, ""))
 	replies := []reply{
 		{Tap: [][]byte{datagram(client, "first")}}, {}, {Tap: [][]byte{tagged(datagram(client, "second"), 20)}, Announced: true},
-		{Uplink: [][]byte{datagram(neighbour, "its sender has moved here"), datagram(client, "third")}}, {},
+		{Uplink: [][]byte{datagram(neighbour, "its sender has moved here"), datagram(client, "third")}},
 	}
 	tap := h.buffer.tapPorts[taps.Name("g", 0)]
+	// The other host's clock is ahead, and it is slow to answer at first.
+	const ahead = time.Hour
+	var delay sync.Once
 	h.ask = func(ctx context.Context, member, call string, in, out any) error {
-		if q := in.(request); member != "a" || call != Call || q.Guest != "g" || q.Since < q.To || !slices.Equal(q.Forwarded, h.gap.Forwarded) {
-			t.Errorf("%s to %s: %+v", call, member, q)
+		delay.Do(func() { time.Sleep(2 * clockPrecision) })
+		q := in.(request)
+		if q.Guest == "" {
+			*out.(*reply) = reply{Now: fencing.Boot() + ahead}
+			return nil
 		}
-		*out.(*reply), replies = replies[0], replies[1:] // panics if it asks once more
+		if since := q.Since - ahead; member != "a" || call != Call || since > h.gap.From || since < h.gap.From-waitTimeout {
+			t.Errorf("%s to %s for a gap from %v: %+v", call, member, h.gap.From, q)
+		}
+		if len(replies) == 4 && !slices.Equal(q.Forwarded, h.gap.Forwarded) {
+			t.Errorf("the first request lists %v as forwarded", q.Forwarded)
+		}
+		if len(replies) > 0 {
+			*out.(*reply), replies = replies[0], replies[1:]
+		}
 		return h.buffer.fdb.await(ctx, tap, guestMAC)
 	}
 	h.failOver()
@@ -163,7 +178,7 @@ func TestTapKeepsTheNewestFrames(t *testing.T) {
 			s.trim(time.Hour)
 		}
 	}
-	r, err := h.answer("a", request{Guest: "g", Since: time.Hour, To: time.Hour})
+	r, err := h.answer("a", request{Guest: "g"})
 	kept := payloads(r.Tap)
 	if err != nil || len(kept) < 50 || len(kept)*len(padding) > maxBytes || kept[0] != fmt.Sprint(sent-len(kept)) {
 		t.Fatalf("%d frames are kept, %v", len(kept), err)
@@ -173,7 +188,7 @@ func TestTapKeepsTheNewestFrames(t *testing.T) {
 	s.trim(time.Hour)
 	h.send(h.uplink, datagram(client, "new"))
 	s.trim(0)
-	if r, err = h.answer("a", request{Guest: "g", Since: time.Hour, To: time.Hour}); err != nil || !slices.Equal(payloads(r.Tap), []string{"new"}) {
+	if r, err = h.answer("a", request{Guest: "g"}); err != nil || !slices.Equal(payloads(r.Tap), []string{"new"}) {
 		t.Errorf("got %q, %v", payloads(r.Tap), err)
 	}
 }

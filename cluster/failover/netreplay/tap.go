@@ -95,16 +95,13 @@ func (t *tapSocket) trim(age time.Duration) (busy bool) {
 	return busy
 }
 
-// take removes and returns the oldest frames, up to about maxBytes. It waits for the first one for at most timeout.
-func (t *tapSocket) take(timeout time.Duration) (frames []frame, err error) {
+// take removes and returns all frames. If more keep arriving, it stops at the size of the socket.
+func (t *tapSocket) take() (frames []frame, err error) {
 	err = t.with(func(fd int) error {
-		if _, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(timeout.Milliseconds())); err != nil && err != unix.EINTR {
-			return err
-		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		booted := bootTime()
-		for total := 0; total < maxBytes; {
+		for total := 0; total < 2*tapSocketBytes; {
 			f, ok := t.receive(fd, booted)
 			if !ok {
 				break

@@ -145,8 +145,8 @@ func (h *Host) Start(node *consensus.Node, cluster string, events *audit.Log) {
 }
 
 // AnswerFrames handles netreplay.Call.
-func (h *Host) AnswerFrames(ctx context.Context, from pki.Peer, body []byte) (any, error) {
-	return h.frames.Answer(ctx, from.Name, body, h.guest)
+func (h *Host) AnswerFrames(_ context.Context, from pki.Peer, body []byte) (any, error) {
+	return h.frames.Answer(from.Name, body, h.guest)
 }
 
 // guest returns a guest's assignment from this host's log. Before Start it finds none.
