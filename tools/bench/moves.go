@@ -56,32 +56,47 @@ func (b *bench) stockMoves(ctx context.Context) (err error) {
 
 // addWaits moves the guest to its other host repeatedly, and adds a row with the longest wait of each round.
 func (b *bench) addWaits(ctx context.Context, s *demo.Stage, pingers *demo.Pingers, id, name string, move func(context.Context) error) error {
-	var waits samples
+	var waits, usual samples
 	defer func() {
 		b.add(row(id, name, "ms", waits).atMost(waitTarget).
-			withNote("the longest time from a request to its reply, at one request per millisecond on %d connections", demo.PingConnections))
+			withNote("the longest time from a request to its reply, at one request per millisecond on %d connections; undisturbed it is %s ms",
+				demo.PingConnections, number(round(usual.median()))))
 	}()
-	for range b.count(12, 5) {
-		before, err := s.AwaitProtected(ctx)
-		if err != nil {
-			return err
-		}
+	// measure sends requests for pingMargin, and then until do returns.
+	measure := func(into *samples, do func() error) error {
 		pinging, stop := context.WithCancel(ctx)
 		longest := pingers.Start(pinging)
-		if err = wait(ctx, pingMargin); err == nil {
-			err = move(ctx)
-		}
+		err := wait(ctx, pingMargin)
 		if err == nil {
-			_, err = s.AwaitGuest(ctx, "the guest had moved", func(g *console.Guest) bool { return g.Primary != before.Primary })
+			err = do()
 		}
 		if stop(); err != nil {
 			return err
 		}
 		took, err := longest()
+		if err == nil {
+			into.addTime(took)
+		}
+		return err
+	}
+	for range b.count(12, 5) {
+		before, err := s.AwaitProtected(ctx)
+		if err == nil {
+			err = measure(&usual, func() error { return wait(ctx, pingMargin) })
+		}
 		if err != nil {
 			return err
 		}
-		waits.addTime(took)
+		if err := measure(&waits, func() error {
+			if err := move(ctx); err != nil {
+				return err
+			}
+			_, err := s.AwaitGuest(ctx, "the guest had moved", func(g *console.Guest) bool { return g.Primary != before.Primary })
+			return err
+		}); err != nil {
+			return err
+		}
+		b.logf("longest wait %s ms; before the move %s ms", number(round(waits[len(waits)-1])), number(round(usual[len(usual)-1])))
 	}
 	return nil
 }
