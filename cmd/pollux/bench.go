@@ -88,7 +88,7 @@ Targets, as a ratio to the baseline or as an absolute limit:
 	f.BoolVar(&strict, "strict", false, "fail if a target is missed")
 	f.StringVar(&plots, "plots", "", "write SVG charts of the result to this directory")
 	f.StringVar(&saved, "report", "", "show a result saved with -o json instead of measuring")
-	f.StringVar(&o.Profile, "profile", "", "write profiles of P2, P3, P4s, P6/load, P7 and P11 to this directory (requires root)")
+	f.StringVar(&o.Profile, "profile", "", "write profiles of P2, P3, P4s, P6/load, P7, P10 and P11 to this directory (requires root)")
 	f.BoolVar(&o.Quick, "quick", false, "take fewer samples")
 	for _, measuring := range []string{"only", "profile", "quick"} {
 		cmd.MarkFlagsMutuallyExclusive("report", measuring)

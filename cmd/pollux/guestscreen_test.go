@@ -99,7 +99,7 @@ func TestCommandsOfAScreen(t *testing.T) {
 	run("guest keys g ctrl-alt-del enter", 0, "") // the first answer is lost
 	m.Expect(t, display.Event{Hold: display.LeftCtrl | display.LeftAlt, Key: 0xd3}, display.Event{}, display.Event{Key: 0x1c})
 	run("guest screenshot g disk0.raw", exitUsage, "ending in .png")
-	run("guest screenshot g -", 0, "a picture")
+	run("guest screenshot g -", 0, "a frame")
 	run("guest screenshot g g.png", 0, "")
 	private("g.png")
 	run("guest screen g g.png", 1, "is not a socket")

@@ -61,13 +61,13 @@ func disks() []Mutant {
 		{
 			Name:  "the journal is void before the disks are marked as torn",
 			File:  "replica/store/store.go",
-			There: `	// The marks come first:`,
+			There: `	// The markers come first:`,
 			Wrong: `	if mistaken {
 		if err := s.w.discard(); err != nil {
 			return err
 		}
 	}
-	// The marks come first:`,
+	// The markers come first:`,
 			Package: "./tests/crash", Run: "^TestDisksAreMarkedBeforeTheirJournalIsVoid$",
 		},
 		{

@@ -55,7 +55,7 @@ func TestBudgetsOfSeveralSessions(t *testing.T) {
 }
 
 func TestProfileNeedsARowThatHasOne(t *testing.T) {
-	for only, good := range map[string]bool{"P1": false, "P10": false, "P2a": true, "P2": true, "P3": true, "P6/load": true} {
+	for only, good := range map[string]bool{"P1": false, "P8": false, "P10": true, "P2a": true, "P2": true, "P3": true, "P6/load": true} {
 		if err := (Options{Only: []string{only}, Profile: "there"}).Check(); (err == nil) != good {
 			t.Errorf("%s: %v", only, err)
 		}

@@ -38,7 +38,7 @@ var (
 		{"KVM: write faults", []string{"kvm_mmu_page_fault", "kvm_tdp_page_fault", "npf_interception"}},
 		{"pause: dirty log", []string{"vmm.(*bitmapLog)", "vmm.(*ringLog)", "vmm.(*dirtyLog)"}},
 		{"pause: copying pages", []string{"vmm.(*Capture).collect", "vmm.(*Pause).Capture;runtime.memmove"}},
-		{"pause: state", []string{"vmm.(*Machine).saveInRound", "SaveState", "AppendState"}},
+		{"pause: state", []string{"vmm.(*Machine).saveVCPUs", "vmm.(*vcpu).saveOwn", "vmm.(*vcpu).saveRest", "SaveState", "AppendState"}},
 		{"pause: ending the epoch", []string{"vmm.(*Machine).passGate", "lockstep.(*Engine).OnPause"}},
 		{"KVM: run, halt, exits", []string{"kvm_vcpu_ioctl", "vmm.(*vcpu)"}},
 		{"status for the daemon", []string{"dataplane.(*process).status"}},
