@@ -73,7 +73,7 @@ func (m *mirrored) withBusySockets(pid int, use func(fds []int)) {
 	files, err := os.ReadDir(filepath.Join("/proc", strconv.Itoa(pid), "fd"))
 	m.must(err)
 	var fds []int
-	sent := map[int]uint64{}
+	sent, inodes := map[int]uint64{}, map[uint64]bool{}
 	for _, f := range files {
 		number, _ := strconv.Atoi(f.Name())
 		fd, err := unix.PidfdGetfd(process, number, 0)
@@ -82,8 +82,10 @@ func (m *mirrored) withBusySockets(pid int, use func(fds []int)) {
 		}
 		m.must(err)
 		defer unix.Close(fd)
-		if i, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && i.Bytes_received > 64<<10 {
-			fds, sent[fd] = append(fds, fd), i.Bytes_sent
+		var stat unix.Stat_t // a socket has several descriptors
+		m.must(unix.Fstat(fd, &stat))
+		if i, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && i.Bytes_received > 64<<10 && !inodes[stat.Ino] {
+			fds, sent[fd], inodes[stat.Ino] = append(fds, fd), i.Bytes_sent, true
 		}
 	}
 	slices.SortFunc(fds, func(a, b int) int { return cmp.Compare(sent[a], sent[b]) })
