@@ -34,6 +34,7 @@ type process struct {
 	inbox   chan ipc.Message // from the daemon
 
 	killed   atomic.Bool
+	exited   atomic.Bool // by itself; a goroutine that was frozen in the meantime would have ended with it
 	ending   sync.Once
 	stop     context.CancelFunc
 	watchers sync.WaitGroup
@@ -203,6 +204,7 @@ func (p *process) finish(code int) {
 		}
 		_ = p.m.disk.Close()
 	}
+	p.exited.Store(true)
 	p.host.ended(p, code)
 }
 
