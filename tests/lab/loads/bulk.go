@@ -34,6 +34,7 @@ type bulk struct {
 	clients
 	mib       int // Options.MiB
 	protected bool
+	noDisk    bool
 }
 
 // fioJob is an access pattern, in fio's terms.
@@ -54,6 +55,15 @@ func Protected(s Server) Server {
 	return s
 }
 
+// WithoutDisk returns a server's clients for a guest without a disk. Bulk then has only its network cases.
+func WithoutDisk(s Server) Server {
+	if b, ok := s.(bulk); ok {
+		b.noDisk = true
+		return b
+	}
+	return s
+}
+
 func (b bulk) Cases() []Case {
 	replicated := b.mib
 	if b.protected {
@@ -67,14 +77,16 @@ func (b bulk) Cases() []Case {
 		return Case{Name: "fio, MiB " + name, Unit: "MiB/s", Requests: size,
 			Measure: func(ctx context.Context) (Result, error) { return b.fio(ctx, job, size) }}
 	}
-	return []Case{
-		network("to the guest"),
-		network("from the guest", "--reverse"),
+	cases := []Case{network("to the guest"), network("from the guest", "--reverse")}
+	if b.noDisk {
+		return cases
+	}
+	return append(cases,
 		disk("of sequential reads", fioJob{"read", 1024, 1}, 2*b.mib),
 		disk("of sequential writes", sequentialWrite, replicated),
 		disk("of random reads", fioJob{"randread", 8, 32}, b.mib/2),
 		disk("of random writes", fioJob{"randwrite", 8, 32}, replicated/2),
-	}
+	)
 }
 
 func (b bulk) Ask(ctx context.Context) error {
@@ -89,8 +101,10 @@ func (b bulk) Ask(ctx context.Context) error {
 
 // WarmUp fills the disk, so that reads find data and writes allocate nothing, and has the guest touch its network buffers.
 func (b bulk) WarmUp(ctx context.Context) error {
-	if _, err := b.fio(ctx, sequentialWrite, BulkDiskMiB); err != nil {
-		return err
+	if !b.noDisk {
+		if _, err := b.fio(ctx, sequentialWrite, BulkDiskMiB); err != nil {
+			return err
+		}
 	}
 	_, err := b.iperf(ctx, 16)
 	return err

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pollux-ha/pollux/tests/lab/loads"
 	"github.com/pollux-ha/pollux/tests/lab/peers/qmp"
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
@@ -27,6 +28,7 @@ const (
 // colo measures the guest under COLO, and when the primary's host loses its power.
 func colo(ctx context.Context, t *trial) (err error) {
 	s := t.system("COLO")
+	t.noDisk = true
 	p, err := t.newPair()
 	if err != nil {
 		return err
@@ -50,6 +52,7 @@ func colo(ctx context.Context, t *trial) (err error) {
 		return fmt.Errorf("become protected: %w", err)
 	}
 
+	t.clients = loads.Protected(t.clients)
 	since := time.Now()
 	err = t.serve(ctx, s, func(context.Context) error {
 		if why, ended := primary.Happened("COLO_EXIT"); ended {

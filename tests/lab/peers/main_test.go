@@ -18,7 +18,7 @@ func TestUsage(t *testing.T) {
 		names  []string
 	}{
 		{"an unknown system", good, "table", []string{"colo", "xen"}},
-		{"COLO with a disk", options{Options: load, server: loads.Bulk, requests: 2000, runs: 3}, "table", []string{"colo"}},
+		{"COLO with a disk", options{Options: load, server: loads.Postgres, disk: true, requests: 2000, runs: 3}, "table", []string{"colo"}},
 		{"no run", options{Options: load, requests: 2000}, "table", nil},
 		{"too few requests", options{Options: load, requests: 3, runs: 1}, "json", nil},
 		{"no image", options{requests: 2000, runs: 3}, "table", nil},

@@ -72,6 +72,9 @@ func (t *trial) awaitServer(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if !t.hasDisk() {
+		t.clients = loads.WithoutDisk(t.clients)
+	}
 	if err := loads.Await(ctx, t.clients, 250*time.Millisecond, waitTimeout); err != nil {
 		return err
 	}
