@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"crypto/rand"
+	"crypto/subtle"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -11,12 +12,14 @@ import (
 )
 
 const (
-	frameBytes  = 64 * KiB // as with segmentation offload
-	headerBytes = 66
-	window      = 8 * MiB   // of all TCP connections together
-	buffers     = 16 * MiB  // the guest's socket buffers, at address 0; its page cache follows
-	pageCache   = 512 * MiB // twice the delta cache
-	diskBytes   = 384 * MiB
+	segmentBytes = 64 * KiB // payload of a frame, as with segmentation offload
+	headerBytes  = 66
+	frameBytes   = headerBytes + segmentBytes
+	readAhead    = 8         // disk requests of a MiB each
+	window       = 8 * MiB   // of all TCP connections together
+	buffers      = 16 * MiB  // the guest's socket buffers, at address 0; its page cache follows
+	pageCache    = 512 * MiB // twice the delta cache
+	diskBytes    = 384 * MiB
 )
 
 func TestMain(m *testing.M) {
@@ -25,31 +28,43 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// guest moves incompressible data, in which no page occurs twice.
+// guest moves incompressible data that never repeats. Like a stock kernel, it copies network data between its page cache
+// and socket buffers, where the data is not aligned to pages.
 type guest struct {
 	*machine
-	noise, frame []byte
-	shift        int
-	mib          int64 // steps so far
-	sent         int64 // bytes of network traffic
+	noise, fresh, frame []byte
+	shift               int
+	mib                 int64 // steps so far
+	sent                int64 // bytes of network traffic
 }
 
 func newGuest(m *machine) *guest {
-	g := &guest{machine: m, noise: make([]byte, 9*MiB), frame: make([]byte, frameBytes)}
+	g := &guest{machine: m, noise: make([]byte, 3*MiB), fresh: make([]byte, MiB), frame: make([]byte, frameBytes)}
 	rand.Read(g.noise)
 	return g
 }
 
+// data returns up to a MiB of new data, which is valid until the next call.
 func (g *guest) data(n int) []byte {
 	g.shift++
-	return g.noise[g.shift%8*MiB+g.shift/8%4096:][:n]
+	subtle.XORBytes(g.fresh, g.noise[:n], g.noise[MiB+g.shift%MiB:])
+	return g.fresh[:n]
 }
 
 func (g *guest) fill(gpa uint64, n int) { _ = g.ram.Write(gpa, g.data(n)) }
 
+func (g *guest) copySegment(to, from uint64) {
+	_ = g.ram.Write(to, g.ram.Bytes()[from:][:segmentBytes])
+}
+
+// socketBuffer returns the address of the next frame.
+func (g *guest) socketBuffer() uint64 {
+	return uint64(g.sent / segmentBytes % (buffers / frameBytes) * frameBytes)
+}
+
 func (g *guest) cached(mib int64) uint64 { return buffers + uint64(mib*MiB)%(g.ram.Size()-buffers) }
 func (g *guest) windowOpen() bool        { return g.sent-g.released.Load() < window }
-func (g *guest) shallow() bool           { return g.requests < 8 }
+func (g *guest) shallow() bool           { return g.requests < readAhead }
 
 // Each of the following handles one MiB.
 
@@ -63,12 +78,13 @@ func (g *guest) io(op diskio.Op) {
 }
 
 func (g *guest) receive() {
-	for range MiB / frameBytes {
+	for at := uint64(0); at < MiB; at += segmentBytes {
 		g.step(g.windowOpen, func() {
 			frame := g.data(frameBytes)
-			_ = g.ram.Write(uint64(g.sent%buffers), frame)
+			_ = g.ram.Write(g.socketBuffer(), frame)
 			g.received(0, frame)
-			g.sent += frameBytes
+			g.copySegment(g.cached(g.mib)+at, g.socketBuffer()+headerBytes)
+			g.sent += segmentBytes
 			g.transmit(g.frame[:headerBytes], g.sent)
 		})
 		runtime.Gosched()
@@ -76,11 +92,11 @@ func (g *guest) receive() {
 }
 
 func (g *guest) send() {
-	for range MiB / frameBytes {
+	for at := uint64(0); at < MiB; at += segmentBytes {
 		g.step(g.windowOpen, func() {
-			g.fill(uint64(g.sent%buffers), frameBytes)
-			_ = g.ram.Read(uint64(g.sent%buffers), g.frame[headerBytes:])
-			g.sent += frameBytes
+			g.copySegment(g.socketBuffer()+headerBytes, g.cached(max(g.mib-readAhead, 0))+at)
+			_ = g.ram.Read(g.socketBuffer(), g.frame)
+			g.sent += segmentBytes
 			g.transmit(g.frame, g.sent)
 		})
 	}
@@ -91,7 +107,7 @@ type load []func(*guest)
 
 var (
 	writing   = load{(*guest).dirty, (*guest).write}
-	ingesting = load{(*guest).receive, (*guest).dirty, (*guest).write}
+	ingesting = load{(*guest).receive, (*guest).write}
 	serving   = load{(*guest).read, (*guest).send}
 )
 

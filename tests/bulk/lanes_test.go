@@ -136,18 +136,3 @@ func TestWithoutLanes(t *testing.T) {
 		})
 	}
 }
-
-func TestSentDataCrossesOnce(t *testing.T) {
-	const sent = 64 * MiB
-	for old, want := range map[bool]float64{false: 1, true: 2} {
-		p := newPair(t, options{ram: 512 * MiB, disk: MiB, old: old})
-		g := newGuest(p.a.m)
-		p.protect()
-		g.run(p, load{(*guest).send}, MiB)
-		before := p.wire.bytes.Load()
-		g.run(p, load{(*guest).send}, sent)
-		if got := float64(p.wire.bytes.Load()-before) / sent; got > want+0.2 || old && got < 1.5 {
-			t.Errorf("0.4.0: %v: sent data crossed the link %.2f times, want %v", old, got, want)
-		}
-	}
-}

@@ -51,20 +51,19 @@ var stages = []struct {
 	{"digest", "store.(*Store).digests", 1},
 }
 
-// cost is in CPU seconds per GiB.
+// cost is in CPU seconds per unit of work, which is a GiB for bulk loads.
 type cost struct {
 	total  float64 // without the guest's own work
 	stages map[string]float64
 }
 
 // ceiling is the rate of the slowest stage in MiB/s, with enough cores, and without waits for storage, link or acknowledgements.
-func (c cost) ceiling() float64 {
-	slowest := 0.0
-	for _, seconds := range c.stages {
-		slowest = max(slowest, seconds)
-	}
-	return 1024 / slowest
-}
+func (c cost) ceiling() float64 { return 1024 / c.slowest() }
+
+func (c cost) slowest() float64 { return slices.Max(slices.Collect(maps.Values(c.stages))) }
+
+// guestWork lists the functions that stand in for the guest's own work.
+var guestWork = []string{"bulk.(*guest).fill", "bulk.(*guest).data", "bulk.(*guest).copySegment", "bulk.(*guest).scatter"}
 
 func (c *cost) add(s *profile.Sample, seconds float64) {
 	calls := func(function string) bool {
@@ -72,7 +71,7 @@ func (c *cost) add(s *profile.Sample, seconds float64) {
 			return slices.ContainsFunc(l.Line, func(l profile.Line) bool { return strings.Contains(l.Function.Name, function) })
 		})
 	}
-	if calls("bulk.(*guest).fill") {
+	if slices.ContainsFunc(guestWork, calls) {
 		return
 	}
 	c.total += seconds
@@ -84,24 +83,31 @@ func (c *cost) add(s *profile.Sample, seconds float64) {
 	}
 }
 
-// measure profiles work that moves payload bytes, and reports its cost.
-func measure(b *testing.B, w *wire, work func()) cost {
+// profileStages profiles that many units of work.
+func profileStages(b *testing.B, work func(), units float64) (c cost, elapsed time.Duration) {
 	var samples bytes.Buffer
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
 	must(0, pprof.StartCPUProfile(&samples))
-	sent, start := w.bytes.Load(), time.Now()
+	start := time.Now()
 	work()
-	elapsed := time.Since(start)
+	elapsed = time.Since(start)
 	pprof.StopCPUProfile()
-	runtime.ReadMemStats(&after)
 	if *profiles != "" {
 		must(0, os.WriteFile(filepath.Join(*profiles, filepath.Base(b.Name())+".pprof"), samples.Bytes(), 0o600))
 	}
-	c := cost{stages: map[string]float64{}}
+	c.stages = map[string]float64{}
 	for _, s := range must(profile.Parse(&samples)).Sample {
-		c.add(s, time.Duration(s.Value[1]).Seconds()/gib)
+		c.add(s, time.Duration(s.Value[1]).Seconds()/units)
 	}
+	return c, elapsed
+}
+
+// measure profiles work that moves payload bytes, and reports its cost.
+func measure(b *testing.B, w *wire, work func()) cost {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	sent := w.bytes.Load()
+	c, elapsed := profileStages(b, work, gib)
+	runtime.ReadMemStats(&after)
 	b.ReportMetric(float64(w.bytes.Load()-sent)/payload, "link/payload")
 	b.ReportMetric(float64(after.TotalAlloc-before.TotalAlloc)/payload, "garbage/payload")
 	c.report(b, elapsed)
