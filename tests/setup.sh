@@ -60,6 +60,8 @@ bench)
 bulk)
 	need iperf3 iperf3
 	need fio fio
+	need curl curl
+	need openssl openssl
 	;;
 test)
 	need redis-benchmark redis-tools

@@ -14,9 +14,9 @@ import (
 // BulkDiskMiB is the size of the bulk guest's disk.
 const BulkDiskMiB = 64
 
-// BulkScript runs in the bulk guest: iperf3's server, and a port that takes a line of options for fio. There the guest sends an empty
+// BulkScript runs in the bulk guest: iperf3's server, two web servers, and a port that takes a line of options for fio. There the guest sends an empty
 // line when the job is ready, waits for a line, sends another empty line when the job is done, and then fio's output.
-const BulkScript = `iperf3 --server --interval 0 >/dev/null &
+const BulkScript = webScript + `iperf3 --server --interval 0 >/dev/null &
 nc -ll -p ` + fioPort + ` -e sh -c 'read -r options || exit; exec 3>&1
 echo "$(fio $options --filename=$(echo /dev/?da) --exec_prerun="echo >&3; read go" --exec_postrun="echo >&3; true" 2>&1)"'`
 
@@ -29,7 +29,7 @@ const (
 	iperfBlock = mib - 3
 )
 
-// bulk measures throughput with iperf3 and fio. A request is one MiB.
+// bulk measures throughput with iperf3, fio and curl. A request is one MiB.
 type bulk struct {
 	clients
 	mib       int // Options.MiB
@@ -86,6 +86,8 @@ func (b bulk) Cases() []Case {
 		disk("of sequential writes", sequentialWrite, replicated),
 		disk("of random reads", fioJob{"randread", 8, 32}, b.mib/2),
 		disk("of random writes", fioJob{"randwrite", 8, 32}, replicated/2),
+		b.download("file server, MiB in files of 1 MiB", "http://"+Address+"/large[1-16]", 16),
+		b.download("web server with TLS, MiB in files of 64 KiB", "https://"+Address+"/small[1-64]", 4),
 	)
 }
 
