@@ -73,6 +73,26 @@ func appendDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
 	return dst[:start+n], true
 }
 
+// looksRewritten reports whether two pages differ in each of a sample of words, so that comparing the rest would not
+// pay. The odd distance keeps the sample from following an array of structures.
+func looksRewritten(old, new *pageBytes) bool {
+	const distance = 37 * wordBytes
+	for at := wordBytes; at+wordBytes <= PageSize; at += distance {
+		if wordAt(old[:], at) == wordAt(new[:], at) {
+			return false
+		}
+	}
+	return true
+}
+
+// appendPageDelta is appendDelta for a page.
+func appendPageDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
+	if looksRewritten((*pageBytes)(old), (*pageBytes)(new)) {
+		return dst, false
+	}
+	return appendDelta(dst, old, new, limit)
+}
+
 // applyDelta changes buf, which holds the old content, into the new one.
 func applyDelta(buf, delta []byte) error {
 	at := 0

@@ -57,6 +57,11 @@ const (
 // isEpochPart reports whether the frame is part of an epoch rather than a message.
 func (k frameKind) isEpochPart() bool { return k >= kindEpochBegin && k <= kindEpochEnd }
 
+// isBulk reports whether frames of the kind may be sent on a lane, or deduplicated.
+func (k frameKind) isBulk() bool {
+	return k == kindPages || k == kindWrites || k == kindFrames || k == kindReceived
+}
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // flushBytes is how much a Writer buffers before writing to the connection: a few TLS records.
@@ -135,9 +140,13 @@ func (w *Writer) payloadOf(m Message) ([]byte, error) {
 
 // part adds a frame, and flushes only if the buffer is full.
 func (w *Writer) part(k frameKind, head, body []byte) error {
+	return w.partWith(payloadCRC(head, body), k, head, body)
+}
+
+func (w *Writer) partWith(checksum uint32, k frameKind, head, body []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.frame(k, head, body)
+	w.frameWith(checksum, k, head, body)
 	if len(w.buf) >= flushBytes {
 		return w.flush()
 	}
@@ -152,10 +161,21 @@ func (w *Writer) send(k frameKind, head, body []byte) error {
 	return w.flush()
 }
 
+// sendBuffered flushes the frames that part has added.
+func (w *Writer) sendBuffered() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.flush()
+}
+
+func payloadCRC(head, body []byte) uint32 {
+	return crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, body)
+}
+
 // frame adds a frame whose payload is head followed by body. A large body is written directly instead of being copied.
 // The caller must hold w.mu.
 func (w *Writer) frame(k frameKind, head, body []byte) {
-	w.frameWith(crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, body), k, head, body)
+	w.frameWith(payloadCRC(head, body), k, head, body)
 }
 
 func (w *Writer) frameWith(checksum uint32, k frameKind, head, body []byte) {
@@ -208,7 +228,8 @@ type frameReader struct {
 	payload  []byte
 }
 
-// next returns the next frame; its payload is valid until the next call.
+// next returns the next frame; its payload is valid until the next call. A deduplicated frame is verified only when it
+// is expanded.
 func (f *frameReader) next() (frameKind, []byte, error) {
 	k, p, err := f.nextInto(func(size int) []byte {
 		if cap(f.payload) < size {
@@ -216,7 +237,7 @@ func (f *frameReader) next() (frameKind, []byte, error) {
 		}
 		return f.payload[:size]
 	})
-	if err == nil {
+	if err == nil && k != kindDeduplicated {
 		err = f.verify(crc32.Checksum(p, castagnoli))
 	}
 	return k, p, err

@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // The payload of a large Ethernet frame from the guest is also in its socket buffers or page cache, which the replica
@@ -34,7 +34,11 @@ func headHash(b []byte) (bucket, tag uint32) {
 	return uint32(h >> (64 - headBits)), uint32(h >> 16)
 }
 
+// add ignores a page that starts with zeros, because the headers of a frame would match it many times.
 func (x *headIndex) add(page uint32, content []byte) {
+	if binary.LittleEndian.Uint64(content) == 0 {
+		return
+	}
 	bucket, tag := headHash(content)
 	x[bucket].tag, x[bucket].page = tag, page
 }
@@ -78,13 +82,13 @@ func (c *pageCache) appendPieces(b []byte, f Frame) []byte {
 	return b
 }
 
-// heldFrames reads a part with held frames. They share one allocation, as in parseFrames.
+// heldFrames reads a part with held frames.
 func (r *Reader) heldFrames(c *cursor) error {
 	body, err := unpack(c, &r.unpacked, maxPayload)
 	if err != nil {
 		return err
 	}
-	for c = (&cursor{b: bytes.Clone(body)}); len(c.b) > 0 && !c.short; {
+	for c = (&cursor{b: body}); len(c.b) > 0 && !c.short; {
 		f, length := Frame{Epoch: raftstate.Epoch(c.u64()), NIC: c.u8()}, c.u32()
 		n := int(length &^ frameOfPieces)
 		if r.frameBytes += int64(frameNumberBytes + 4 + n); n > MaxFrameBytes || r.frameBytes > r.limits.OutputBytes {
@@ -92,9 +96,9 @@ func (r *Reader) heldFrames(c *cursor) error {
 		}
 		intact := true
 		if length&frameOfPieces == 0 {
-			f.Data = c.bytes(uint64(n))
+			f.Data = r.slab.Keep(c.bytes(uint64(n)))
 		} else {
-			f.Data = make([]byte, n)
+			f.Data = platform.NewChunk(n)
 			if intact, err = r.pieces(c, f.Data); err != nil {
 				return err
 			}

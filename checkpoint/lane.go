@@ -48,7 +48,7 @@ func parseLane(c *cursor) (Message, error) {
 	return m, c.end("lane")
 }
 
-// LaneFrame is a frame queued at either end of a lane.
+// LaneFrame is a frame that is queued at either end of a lane, or deduplicated.
 type LaneFrame struct {
 	kind     frameKind
 	payload  []byte
@@ -130,7 +130,7 @@ func NewLaneReader(r *Reader) *LaneReader {
 	return &LaneReader{in: &r.frames, frames: make(chan LaneFrame, laneQueue)}
 }
 
-// Frames returns a channel of verified, decompressed frames. It is closed when Run returns.
+// Frames returns a channel of decompressed frames. It is closed when Run returns.
 func (l *LaneReader) Frames() <-chan LaneFrame { return l.frames }
 
 // Err returns the reason why Run returned. It is valid once the channel from Frames is closed.
@@ -156,7 +156,7 @@ func (l *LaneReader) next() (f LaneFrame, err error) {
 	if f.kind, f.buffer, err = l.in.nextInto(platform.NewChunk); err != nil {
 		return f, err
 	}
-	if !slices.Contains([]frameKind{kindPages, kindWrites, kindFrames, kindReceived}, f.kind) {
+	if !f.kind.isBulk() && f.kind != kindDeduplicated {
 		return f, fmt.Errorf("%w: a frame of kind %d on a lane", ErrCorrupt, f.kind)
 	}
 	var unpacked []byte
@@ -164,7 +164,7 @@ func (l *LaneReader) next() (f LaneFrame, err error) {
 		platform.RecycleChunk(f.buffer)
 		f.buffer = unpacked
 	}
-	if err != nil {
+	if err != nil || f.kind == kindDeduplicated {
 		return f, err
 	}
 	f.sum = xxh3.Hash128(f.payload).Bytes()
@@ -176,24 +176,31 @@ func (l *LaneReader) next() (f LaneFrame, err error) {
 // Only the main connection shows whether the primary is alive. It is therefore still read after a lane is lost, but
 // only for frames that don't depend on earlier ones.
 func (r *Reader) nextFrame() (frameKind, []byte, error) {
-	platform.RecycleChunk(r.laneBuffer)
-	r.laneBuffer = nil
+	platform.RecycleChunk(r.bulk.buffer)
+	r.bulk = LaneFrame{}
 	k, p, err := r.frames.next()
 	for err == nil && r.lanesLost && !slices.Contains([]frameKind{kindHeartbeat, kindHealth, kindHigherTerm, kindGoodbye}, k) {
 		k, p, err = r.frames.next()
 	}
-	if err != nil || k != kindOnLane {
+	switch r.onLane = k == kindOnLane; {
+	case err != nil || !r.onLane && k != kindDeduplicated:
 		return k, p, err
-	}
-	if len(p) != 1 || p[0] >= MaxLanes || r.FromLane == nil {
+	case r.base == nil:
+		return 0, nil, fmt.Errorf("%w: bulk data where none may arrive", ErrCorrupt)
+	case !r.onLane:
+		r.bulk.kind = k
+		r.bulk.payload, err = unpack(&cursor{b: p}, &r.bulkUnpacked, maxPayload)
+	case len(p) != 1 || p[0] >= MaxLanes || r.FromLane == nil:
 		return 0, nil, fmt.Errorf("%w: a frame on an unknown lane", ErrCorrupt)
+	default:
+		if r.bulk, err = r.FromLane(int(p[0])); err != nil && !errors.Is(err, ErrCorrupt) {
+			r.lanesLost = true
+			r.Close()
+			return kindLanesLost, appendString(nil, fmt.Sprintf("lane %d: %v", p[0], err)), nil
+		}
 	}
-	f, err := r.FromLane(int(p[0]))
-	if err != nil && !errors.Is(err, ErrCorrupt) {
-		r.lanesLost = true
-		r.Close()
-		return kindLanesLost, appendString(nil, fmt.Sprintf("lane %d: %v", p[0], err)), nil
+	if err == nil && r.bulk.kind == kindDeduplicated {
+		err = r.history.expand(&r.bulk)
 	}
-	r.laneBuffer, r.laneSum = f.buffer, f.sum
-	return f.kind, f.payload, err
+	return r.bulk.kind, r.bulk.payload, err
 }

@@ -204,6 +204,7 @@ func TestLaneDetectsEveryFlippedBit(t *testing.T) {
 
 func FuzzLane(f *testing.F) {
 	f.Add(byte(kindWrites), laneBytes(CompressAll)[frameHeaderSize:])
+	f.Add(byte(kindDeduplicated), append(blobHeader(nil, codingPlain, trailerBytes), make([]byte, trailerBytes)...))
 	f.Add(byte(kindOnLane), []byte{MaxLanes - 1})
 	f.Fuzz(func(t *testing.T, kind byte, payload []byte) {
 		var wire bytes.Buffer

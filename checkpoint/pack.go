@@ -19,8 +19,6 @@ const (
 	// minBulkBytes is the length, in bytes, up to which sending is almost always faster than compressing and
 	// decompressing. It takes half a millisecond at 1 Gbit/s.
 	minBulkBytes = 64 << 10
-	// maxBackoff caps the backoff: the number of blobs sent without trying compression after repeated poor ratios.
-	maxBackoff = 256
 )
 
 // Compression selects which parts of an epoch are compressed.
@@ -36,27 +34,21 @@ const (
 // ones are sent plain without an attempt, twice as many after each consecutive failure. Compression therefore costs
 // almost nothing where it does not help.
 type packer struct {
-	mode          Compression
-	skip, backoff int
-	buf           []byte
+	mode    Compression
+	backoff backoff
+	buf     []byte
 }
 
 // pack encodes content as a blob. It appends the header to dst. The body is valid until the next call.
 func (p *packer) pack(dst, content []byte) (head, body []byte) {
-	if p.mode == CompressAll && len(content) >= minCompressBytes || p.mode == CompressBulk && len(content) > minBulkBytes {
-		if p.skip > 0 {
-			p.skip--
-		} else {
-			if need := s2.MaxEncodedLen(len(content)); cap(p.buf) < need {
-				p.buf = make([]byte, need)
-			}
-			packed := s2.Encode(p.buf[:cap(p.buf)], content)
-			if len(packed) <= len(content)-len(content)/8 {
-				p.backoff = 0
-				return blobHeader(dst, codingS2, len(content)), packed
-			}
-			p.backoff = min(max(1, 2*p.backoff), maxBackoff)
-			p.skip = p.backoff
+	wanted := p.mode == CompressAll && len(content) >= minCompressBytes || p.mode == CompressBulk && len(content) > minBulkBytes
+	if wanted && p.backoff.try() {
+		if need := s2.MaxEncodedLen(len(content)); cap(p.buf) < need {
+			p.buf = make([]byte, need)
+		}
+		packed := s2.Encode(p.buf[:cap(p.buf)], content)
+		if p.backoff.record(len(packed) <= len(content)-len(content)/8) {
+			return blobHeader(dst, codingS2, len(content)), packed
 		}
 	}
 	return blobHeader(dst, codingPlain, len(content)), content

@@ -40,24 +40,37 @@ func (e *Encoder) blob(w *Writer, k frameKind, p *packer, head []byte) error {
 	switch e.body = e.buffer[headroom:headroom]; {
 	case len(body) == 0:
 		return nil
-	case e.fitsLane(body):
-		head = blobHeader(head, codingPlain, len(body)) // the lane compresses it
-		return e.toLane(w, k, head, len(body), p.mode)
+	case e.isBulk(body):
+		head = blobHeader(head, codingPlain, len(body)) // the whole payload is compressed instead
+		return e.sendBuffer(w, k, head, len(body), p)
 	}
 	head, body = p.pack(head, body)
 	return e.part(w, k, head, body)
 }
 
-// fitsLane reports whether body is large enough for a lane and has not outgrown its buffer.
-func (e *Encoder) fitsLane(body []byte) bool {
-	return e.striping.appliesTo(len(body)) && &body[0] == &e.buffer[headroom]
+// isBulk reports whether body is sent on a lane or deduplicated. Neither is possible if it has outgrown its buffer.
+func (e *Encoder) isBulk(body []byte) bool {
+	return (e.striping.appliesTo(len(body)) || e.matcher.appliesTo(len(body))) && &body[0] == &e.buffer[headroom]
 }
 
-// toLane hands e.buffer, which holds a body of the given length, over to a lane.
-func (e *Encoder) toLane(w *Writer, k frameKind, head []byte, bytes int, compress Compression) error {
-	f := newLaneFrame(k, e.buffer, head, bytes, compress)
-	e.newBody()
-	return e.sendOnLane(w, f)
+// sendBuffer sends e.buffer, which holds a bulk body of the given length.
+func (e *Encoder) sendBuffer(w *Writer, k frameKind, head []byte, bytes int, p *packer) error {
+	f := newLaneFrame(k, e.buffer, head, bytes, p.mode)
+	if e.striping.appliesTo(bytes) {
+		e.newBody()
+		return e.sendOnLane(w, f)
+	}
+	e.digestSum(&f)
+	e.matcher.deduplicate(&f)
+	head, body := p.pack(e.payload[:0], f.payload)
+	return w.partWith(f.checksum(), f.kind, head, body)
+}
+
+// digestSum adds a frame to the epoch's digest, if it is a part of the epoch.
+func (e *Encoder) digestSum(f *LaneFrame) {
+	if f.kind.isEpochPart() {
+		e.digest(f.kind, f.sum[:], nil)
+	}
 }
 
 func newLaneFrame(k frameKind, buffer, head []byte, bytes int, compress Compression) LaneFrame {
@@ -67,15 +80,16 @@ func newLaneFrame(k frameKind, buffer, head []byte, bytes int, compress Compress
 }
 
 func (e *Encoder) sendOnLane(w *Writer, f LaneFrame) error {
-	if f.kind.isEpochPart() {
-		e.digest(f.kind, f.sum[:], nil)
+	inEpoch := f.kind.isEpochPart()
+	if e.digestSum(&f); e.matcher.appliesTo(len(f.payload)) {
+		e.matcher.deduplicate(&f)
 	}
 	start := time.Now()
 	e.striping.queue(f)
 	e.laneBytes, e.laneWait = e.laneBytes+uint64(len(f.payload)), e.laneWait+time.Since(start)
 	// One flush per round is enough: a full lane only ever waits for placeholders of earlier rounds. The end of the
 	// epoch flushes the rest.
-	if f.kind.isEpochPart() && e.striping.next != 0 {
+	if inEpoch && e.striping.next != 0 {
 		return w.part(kindOnLane, []byte{byte(e.striping.next)}, nil)
 	}
 	return w.send(kindOnLane, []byte{byte(e.striping.next)}, nil)
@@ -84,13 +98,16 @@ func (e *Encoder) sendOnLane(w *Writer, f LaneFrame) error {
 // Forward sends a Received message, on a lane if it is large. Unless flush is set, it may wait for the epoch that follows.
 func (e *Encoder) Forward(w *Writer, frames []Frame, flush bool) error {
 	body, err := appendFrames(e.body[:0], frames)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case e.fitsLane(body):
-		return e.toLane(w, kindReceived, nil, len(body), CompressNever)
-	case flush:
-		return w.send(kindReceived, nil, body)
 	}
-	return w.part(kindReceived, nil, body)
+	if e.matcher.observe(frames); e.isBulk(body) {
+		err = e.sendBuffer(w, kindReceived, nil, len(body), &packer{mode: CompressNever})
+	} else {
+		err = w.part(kindReceived, nil, body)
+	}
+	if err != nil || !flush {
+		return err
+	}
+	return w.sendBuffered()
 }

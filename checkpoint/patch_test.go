@@ -83,7 +83,7 @@ func FuzzPatches(f *testing.F) {
 		got, want := newImage(5), newImage(5)
 		r := NewReader(nil, got[:4*PageSize], DefaultLimits())
 		r.epoch = &Staged{}
-		if r.patches(body, int(more)+1) != nil {
+		if r.patches(body, int(more)+1, false) != nil {
 			return
 		}
 		r.finishChecks()

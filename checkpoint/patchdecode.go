@@ -12,8 +12,10 @@ import (
 
 // patchBatch is one frame of patches on the replica.
 type patchBatch struct {
-	entries []byte
+	entries []byte // in buffer, or in one of Staged.buffers
+	buffer  []byte
 	patches []stagedPatch // ascending, at least one
+	damaged []uint32      // see Staged.Damaged
 }
 
 type stagedPatch struct {
@@ -35,14 +37,19 @@ const (
 const pagesPerCheck = 64
 
 // patches parses a batch, and starts to check its base pages.
-func (r *Reader) patches(body []byte, count int) error {
+func (r *Reader) patches(body []byte, count int, inPlace bool) error {
 	if len(r.background) > 0 {
 		return fmt.Errorf("%w: an epoch has both patches and background pages", ErrCorrupt)
 	}
 	n := len(r.epoch.batches)
 	r.epoch.batches = slices.Grow(r.epoch.batches, 1)[:n+1]
 	b := &r.epoch.batches[n]
-	b.entries, b.patches = append(b.entries[:0], body...), slices.Grow(b.patches[:0], count)[:count]
+	if b.entries, b.patches = body, slices.Grow(b.patches[:0], count)[:count]; inPlace {
+		r.keepBuffer()
+	} else {
+		b.buffer = append(b.buffer[:0], body...)
+		b.entries = b.buffer
+	}
 	at, pages := 0, r.base.Pages()
 	for i := range b.patches {
 		size := patchLength(b.entries[min(at+patchHeader, len(body)):])
@@ -117,8 +124,18 @@ func (r *Reader) finishChecks() {
 }
 
 func (s *Staged) applyPatches(image Base) {
+	threads := 1
+	if s.parallel {
+		threads = min(ApplyThreads, len(s.batches))
+	}
+	inParallel(s.batches, threads, func(share []patchBatch) {
+		for i := range share {
+			b := &share[i]
+			b.damaged = eachBase(image, b.patches, func(p *stagedPatch, page *pageBytes) { applyPatch(page, b.entries[p.at:]) })
+		}
+	})
 	for _, b := range s.batches {
-		s.Damaged = append(s.Damaged, eachBase(image, b.patches, func(p *stagedPatch, page *pageBytes) { applyPatch(page, b.entries[p.at:]) })...)
+		s.Damaged = append(s.Damaged, b.damaged...)
 	}
 }
 

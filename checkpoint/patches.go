@@ -53,8 +53,12 @@ func (p *Patches) Diff(chunk int, ram []byte, pages []uint32) (copies uint64) {
 		}
 		cached := &cache.entries[slot]
 		cached.used = true
-		base := cached.crc
-		switch n := makePatch((*[maxPatchBytes]byte)(out[patchHeader:]), cache.page(slot), (*pageBytes)(ram[int(index)*PageSize:]), &cached.crc); n {
+		base, page := cached.crc, (*pageBytes)(ram[int(index)*PageSize:])
+		if looksRewritten(cache.page(slot), page) {
+			copies |= 1 << i
+			continue
+		}
+		switch n := makePatch((*[maxPatchBytes]byte)(out[patchHeader:]), cache.page(slot), page, &cached.crc); n {
 		case 0:
 		case rewritten:
 			copies |= 1 << i

@@ -192,7 +192,7 @@ func (p *process) openRoles() {
 		Engine: lockstep.Config{
 			Dial: p.dial, SpareConn: p.spareConn, Console: p.writeConsole, Agent: p.agentOutput, SlotState: p.machine.SlotState,
 			CachePages: p.cfg.Sizes().Cache, DirtyBudget: p.cfg.Sizes().DirtyBudget, SingleCPU: runtime.NumCPU() == 1,
-			Lanes: lockstep.LanesFor(runtime.NumCPU()),
+			Lanes: lockstep.LanesFor(runtime.NumCPU()), LaneBytes: lockstep.LaneBytesFor(runtime.NumCPU(), p.cfg.Spec.CPUs),
 		},
 		Propose: func(c raftstate.Command) { p.control.send(ipc.Message{Proposal: &c}) }, Changed: p.notifyChange,
 		RoleChanged: func() { p.power.begin(0); p.thaw.moved(); p.saved.set(nil); p.hotplug.forgetEpochs() }, End: p.end, Log: p.log,

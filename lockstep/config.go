@@ -197,7 +197,7 @@ func (c *Config) setDefaults() error {
 	setInt(&c.SyncPages, 4096)
 	setInt(&c.HoldBytes, 32<<20)
 	setInt(&c.WriteBytes, 8<<20)
-	setInt(&c.LaneBytes, 1<<20)
+	setInt(&c.LaneBytes, largeLaneBytes)
 	setInt(&c.CachePages, checkpoint.DefaultCachePages)
 	setInt(&c.ScrubPages, 128)
 	setInt(&c.ScrubBytes, 4<<20)

@@ -26,8 +26,11 @@ func (e *Engine) Final() (Final, bool) {
 	return e.final, e.ending && e.final.acked
 }
 
-// keepFinal records the final epoch. It copies the state, because the epoch's buffers are reused. The caller must hold
-// e.mu.
+// keepFinal records the final epoch. It copies the state and the frames, because their buffers are reused. The caller
+// must hold e.mu.
 func (e *Engine) keepFinal(ep *epoch) {
 	e.final = Final{Epoch: ep.Number, State: append([]byte(nil), ep.State...), Frames: slices.Clone(ep.Frames), Captured: ep.captured}
+	for i, f := range ep.Frames {
+		e.final.Frames[i].Data = slices.Clone(f.Data)
+	}
 }

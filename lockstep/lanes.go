@@ -15,6 +15,8 @@ import (
 )
 
 const (
+	// Lanes carry the epochs of at least largeLaneBytes, or of smallLaneBytes if the guest leaves the host CPUs for them.
+	largeLaneBytes, smallLaneBytes = 1 << 20, 128 << 10
 	// laneFrameShare is the ratio of Config.LaneBytes to the smallest frame that is sent on a lane.
 	laneFrameShare = 32
 	// fastEpochs is the number of large epochs for which a high delivery rate remains valid.
@@ -29,6 +31,15 @@ func LanesFor(cpus int) int {
 		return 0
 	}
 	return min(cpus, checkpoint.MaxLanes)
+}
+
+// LaneBytesFor returns Config.LaneBytes for a host and a guest with the given numbers of CPUs. Without idle CPUs, passing
+// a small epoch to other threads costs more than it saves.
+func LaneBytesFor(hostCPUs, guestCPUs int) int {
+	if hostCPUs-guestCPUs >= checkpoint.MaxLanes {
+		return smallLaneBytes
+	}
+	return largeLaneBytes
 }
 
 // lanes are a stream's additional connections for large epochs. They are used only on a link that is faster than one

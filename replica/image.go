@@ -5,6 +5,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 const (
@@ -44,7 +45,7 @@ type Image struct {
 	incompleteUntil raftstate.Epoch
 }
 
-// advance moves the image to epoch s.
+// advance moves the image to epoch s, and takes over its frames.
 func (i *Image) advance(s *checkpoint.Staged, now time.Duration) {
 	i.Epoch, i.Digest, i.State, i.Arrived = s.Number, s.Digest, s.State, now
 	i.lost, i.disksOnly = s.Lost, s.Flags&checkpoint.FlagDisksOnly != 0
@@ -74,19 +75,22 @@ func (i *Image) AddResend(frames []checkpoint.Frame) {
 	}
 }
 
-// addReceived keeps inbound frames for replay after a failover. Frames over the limit are dropped, as on any network.
+// addReceived takes over inbound frames, for replay after a failover. Frames over the limit are dropped, as on any
+// network.
 func (i *Image) addReceived(frames []checkpoint.Frame, now time.Duration) {
 	for _, f := range frames {
 		switch {
 		case f.Epoch <= i.Epoch:
+			i.forwarded.add(f, now)
+			platform.RecycleChunk(f.Data)
 		case i.receivedBytes+len(f.Data) > resendBytes:
 			i.markIncomplete()
-			continue
+			platform.RecycleChunk(f.Data)
 		default:
+			i.forwarded.add(f, now)
 			i.Received = append(i.Received, f)
 			i.receivedBytes += len(f.Data)
 		}
-		i.forwarded.add(f, now)
 	}
 }
 
@@ -94,11 +98,12 @@ func (i *Image) addReceived(frames []checkpoint.Frame, now time.Duration) {
 // resendEpochs epochs ahead.
 func (i *Image) markIncomplete() { i.incompleteUntil = i.Epoch + resendEpochs }
 
-// trim removes the first n frames and releases their data.
+// trim removes the first n frames and recycles their data.
 func trim(f []checkpoint.Frame, n int) []checkpoint.Frame {
 	if n == 0 {
 		return f
 	}
+	checkpoint.RecycleFrames(f[:n])
 	kept := copy(f, f[n:])
 	clear(f[kept:])
 	return f[:kept]

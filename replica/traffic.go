@@ -17,8 +17,8 @@ var errFramesMissing = errors.New("the replica has not got all frames that the g
 // handleReceived handles frames that the guest's NICs received on the primary.
 func (x *session) handleReceived(m *checkpoint.Received) {
 	x.s.runs.Deliver(m.Frames) // first, because a reply may depend on it
-	x.s.image.addReceived(m.Frames, x.s.cfg.Clock())
 	x.recordTraffic(fork.Received, m.Frames)
+	x.s.image.addReceived(m.Frames, x.s.cfg.Clock())
 	if m.Full() {
 		x.markFramesMissing()
 	}

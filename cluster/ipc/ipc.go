@@ -77,6 +77,8 @@ type Peer struct {
 	Patches bool `json:"patches,omitempty"`
 	// Bulk is true if the process has CapBulk.
 	Bulk bool `json:"bulk,omitempty"`
+	// History is true if the process has CapHistory.
+	History bool `json:"history,omitempty"`
 	// Queries is true if the process has CapBlockQueries.
 	Queries bool `json:"queries,omitempty"`
 	// Mirrors is true if the process supports mirror mode.
@@ -99,7 +101,7 @@ func (p Peer) Same(o Peer) bool {
 func (p Peer) Equal(o Peer) bool {
 	return p.Same(o) && p.Health == o.Health &&
 		p.Shared == o.Shared && p.SupportsLockstep == o.SupportsLockstep && p.CPUBusy == o.CPUBusy && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Unresponsive == o.Unresponsive &&
-		p.Staged == o.Staged && p.Wait == o.Wait && p.Bulk == o.Bulk
+		p.Staged == o.Staged && p.Wait == o.Wait && p.Bulk == o.Bulk && p.History == o.History
 }
 
 // Addresses returns all of the peer's addresses, in the configured order.

@@ -10,6 +10,9 @@ const CapPatches = "read-patches"
 // 0.4.0 does not.
 const CapBulk = "read-bulk"
 
+// CapHistory is in Hello.Capabilities if the process, as a replica, accepts deduplicated frames. Version 0.5.0 does not.
+const CapHistory = "read-history"
+
 const (
 	pageBytes   = 4096
 	PagesPerMiB = 1 << 20 / pageBytes

@@ -37,6 +37,8 @@ type ProcessInfo struct {
 	Patches bool `json:"patches,omitempty"`
 	// Bulk is true if it has ipc.CapBulk. Before level 5 it may not.
 	Bulk bool `json:"bulk,omitempty"`
+	// History is true if it has ipc.CapHistory. Before level 6 it may not.
+	History bool `json:"history,omitempty"`
 	// Queries is true if it has ipc.CapBlockQueries. Before level 5 it may not.
 	Queries bool `json:"queries,omitempty"`
 	// Mirrors is true if it supports mirror mode. Before level 4 it may not.

@@ -61,7 +61,7 @@ func only[V any](byGuest map[string]V, guests []string) map[string]V {
 func (h HostInfo) steady() HostInfo {
 	s := HostInfo{Name: h.Name, Role: h.Role, Notes: h.Notes, NotesSince: h.NotesSince, Forced: h.Forced, Inconsistent: h.Inconsistent, Missing: h.Missing, ShuttingDown: h.ShuttingDown, LogFull: h.LogFull, Networks: h.Networks, NICs: h.NICs}
 	for _, p := range h.Processes {
-		s.Processes = append(s.Processes, ProcessInfo{Guest: p.Guest, ProcessID: p.ProcessID, Address: p.Address, ExtraAddresses: p.ExtraAddresses, SupportsLockstep: p.SupportsLockstep, CPUBusy: p.CPUBusy, Health: p.Health, Patches: p.Patches, Bulk: p.Bulk, Queries: p.Queries, Mirrors: p.Mirrors, Status: p.Status.Steady()})
+		s.Processes = append(s.Processes, ProcessInfo{Guest: p.Guest, ProcessID: p.ProcessID, Address: p.Address, ExtraAddresses: p.ExtraAddresses, SupportsLockstep: p.SupportsLockstep, CPUBusy: p.CPUBusy, Health: p.Health, Patches: p.Patches, Bulk: p.Bulk, History: p.History, Queries: p.Queries, Mirrors: p.Mirrors, Status: p.Status.Steady()})
 	}
 	return s
 }

@@ -86,7 +86,7 @@ func choosePeer(a raftstate.Assignment, hosts map[string]HostInfo, away, ineligi
 				is = syncing
 			}
 			if is > rank {
-				rank, best = is, ipc.Peer{ProcessID: o.ProcessID, Address: o.Address, ExtraAddresses: o.ExtraAddresses, SupportsLockstep: o.SupportsLockstep, CPUBusy: o.CPUBusy, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
+				rank, best = is, ipc.Peer{ProcessID: o.ProcessID, Address: o.Address, ExtraAddresses: o.ExtraAddresses, SupportsLockstep: o.SupportsLockstep, CPUBusy: o.CPUBusy, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, History: o.History, Queries: o.Queries, Mirrors: o.Mirrors}
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // Channel identifies the destination of an Item.
@@ -27,6 +28,8 @@ type Item struct {
 	Channel Channel
 	NIC     uint8 // set only for a frame
 	Data    []byte
+
+	acked bool // a frame that the replica has, so that its buffer is free once it is emitted
 }
 
 // Outbox buffers the output of one guest. Create it with New. It holds all output until Open.
@@ -46,7 +49,7 @@ type Outbox struct {
 	currentReleased bool            // output of the current epoch was released
 	agreed          raftstate.Epoch // the latest epoch with output released by Agree
 
-	slab Slab
+	slab platform.Slab
 }
 
 // epoch is the guest's output in one epoch. Frames have their own list because they are sent to the replica, which
@@ -55,6 +58,7 @@ type epoch struct {
 	number raftstate.Epoch
 	frames []checkpoint.Frame
 	texts  []text
+	acked  bool
 }
 
 type text struct {
@@ -63,12 +67,9 @@ type text struct {
 	data    []byte
 }
 
-const (
-	slabBytes = 64 << 10
-	// textBytes is the size up to which consecutive text is merged into one item. A guest may write to its serial port
-	// byte by byte, and one item per byte would multiply the memory needed.
-	textBytes = 4096
-)
+// textBytes is the size up to which consecutive text is merged into one item. A guest may write to its serial port byte
+// by byte, and one item per byte would multiply the memory needed.
+const textBytes = 4096
 
 // New returns an Outbox that holds at most limit bytes. It drops further output, like a NIC whose queue is full.
 func New(limit int) *Outbox { return &Outbox{limit: limit} }
@@ -104,25 +105,8 @@ func (o *Outbox) Put(it Item) (now bool) {
 	return false
 }
 
-// Slab allocates copies of small pieces of output or input from larger blocks, to avoid one allocation each.
-type Slab struct{ free []byte }
-
-// Keep returns a copy of p.
-func (s *Slab) Keep(p []byte) []byte {
-	if len(p) > len(s.free) {
-		if len(p) > slabBytes/4 {
-			return slices.Clone(p)
-		}
-		s.free = make([]byte, slabBytes)
-	}
-	kept := s.free[:len(p):len(p)]
-	s.free = s.free[len(p):]
-	copy(kept, p)
-	return kept
-}
-
 // Seal ends the current epoch and returns the frames that wait for its acknowledgement. The caller must not modify
-// them.
+// them, nor read them after Release.
 func (o *Outbox) Seal(number raftstate.Epoch) []checkpoint.Frame {
 	if o.last = number; o.currentReleased {
 		o.released, o.currentReleased = number, false
@@ -158,6 +142,7 @@ func (o *Outbox) Open() {
 func (o *Outbox) Release(upTo raftstate.Epoch) {
 	n := 0
 	for ; n < len(o.sealed) && o.sealed[n].number <= upTo; n++ {
+		o.sealed[n].acked = true
 		o.releaseEpoch(&o.sealed[n])
 	}
 	o.sealed = slices.Delete(o.sealed, 0, n)
@@ -190,7 +175,7 @@ func (o *Outbox) releaseEpoch(e *epoch) {
 		for ; next < upTo; next++ {
 			f := &e.frames[next]
 			o.held -= len(f.Data)
-			o.ready = append(o.ready, Item{NIC: f.NIC, Data: f.Data})
+			o.ready = append(o.ready, Item{NIC: f.NIC, Data: f.Data, acked: e.acked})
 		}
 	}
 	for _, t := range e.texts {
@@ -230,6 +215,11 @@ func (o *Outbox) Next(limit int) []Item {
 // Done records that the items returned by Next have been emitted.
 func (o *Outbox) Done() {
 	o.emitting = false
+	for _, it := range o.ready[:o.taken] {
+		if it.acked {
+			platform.RecycleChunk(it.Data)
+		}
+	}
 	clear(o.ready[:o.taken])
 	if o.taken == len(o.ready) {
 		o.ready = o.ready[:0] // reuse the backing array

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/memory"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // Machine is the part of vmm.Machine that a Runner uses.
@@ -182,6 +183,9 @@ const maxQueuedBytes = 4 << 20
 func (r *run) enqueue(frames []checkpoint.Frame) {
 	for _, f := range frames {
 		if f.Epoch == r.common+1 && r.bytes+len(f.Data) <= maxQueuedBytes {
+			if len(f.Data) >= platform.MinChunkBytes { // the image recycles it
+				f.Data = slices.Clone(f.Data)
+			}
 			r.queued, r.bytes = append(r.queued, f), r.bytes+len(f.Data)
 		}
 	}

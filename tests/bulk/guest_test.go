@@ -94,6 +94,7 @@ func (g *guest) receive() {
 func (g *guest) send() {
 	for at := uint64(0); at < MiB; at += segmentBytes {
 		g.step(g.windowOpen, func() {
+			g.fill(g.socketBuffer(), headerBytes)
 			g.copySegment(g.socketBuffer()+headerBytes, g.cached(max(g.mib-readAhead, 0))+at)
 			_ = g.ram.Read(g.socketBuffer(), g.frame)
 			g.sent += segmentBytes

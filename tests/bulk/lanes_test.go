@@ -136,3 +136,23 @@ func TestWithoutLanes(t *testing.T) {
 		})
 	}
 }
+
+func TestNetworkDataCrossesOnce(t *testing.T) {
+	const moved = 48 * MiB
+	for name, l := range map[string]load{"ingest": ingesting, "serve": serving} {
+		for _, old := range []bool{false, true} {
+			p := newPair(t, options{ram: 512 * MiB, disk: diskBytes, old: old})
+			g := newGuest(p.a.m)
+			p.protect()
+			g.run(p, writing, moved+readAhead*MiB)
+			g.mib = diskBytes / MiB // the same blocks, for other pages
+			g.run(p, l, readAhead*MiB)
+			before := p.wire.bytes.Load()
+			g.run(p, l, moved)
+			got := float64(p.wire.bytes.Load()-before) / moved
+			if p.verify(); !old && got > 1.3 || old && got < 1.9 {
+				t.Errorf("%s, 0.4.0: %v: the data crossed the link %.2f times", name, old, got)
+			}
+		}
+	}
+}

@@ -43,6 +43,8 @@ var stages = []struct {
 	{"decrypt", "checkpoint.(*LaneReader).Run", lanes},
 	{"receive", "replica.(*Side).Serve", 1},
 	{"receive", "applyParallel", checkpoint.ApplyThreads},
+	{"receive", "applyPatches", checkpoint.ApplyThreads},
+	{"receive", "checkpoint.checkBases", checkpoint.ApplyThreads},
 	{"send", "checkpoint.inParallel", lanes},
 	{"receive", "bulk.plainReceive", 1},
 	{"store", "store.(*worker).run", 1},

@@ -23,8 +23,8 @@ const (
 func (g *guest) scatter(r *rand.Rand, base uint64) {
 	for _, page := range r.Perm((clientMemory - rewrittenBytes) / checkpoint.PageSize)[:patchedPages] {
 		at := base + rewrittenBytes + uint64(page*checkpoint.PageSize)
-		for range patchedWords {
-			binary.LittleEndian.PutUint64(g.ram.Bytes()[at+r.Uint64N(checkpoint.PageSize/8)*8:], r.Uint64())
+		for i, v := 0, r.Uint64(); i < patchedWords; i, v = i+1, v*6364136223846793005+1 {
+			binary.LittleEndian.PutUint64(g.ram.Bytes()[at+v>>55*8:], v)
 		}
 		must(0, g.ram.MarkDirty(int(at/checkpoint.PageSize)))
 	}
@@ -47,10 +47,15 @@ func (g *guest) transact(p *pair, n int) {
 }
 
 // BenchmarkTransactions derives the most transactions per second that one guest can have, however many cores its hosts
-// have. Run it with -benchtime 1x.
+// have, with and without CPUs that the guest leaves idle. Run it with -benchtime 1x.
 func BenchmarkTransactions(b *testing.B) {
-	const n = 8000
-	p := newPair(b, options{ram: 512 * MiB, disk: diskBytes})
+	b.Run("no-spare-cpus", func(b *testing.B) { transactions(b, 16) })
+	b.Run("spare-cpus", func(b *testing.B) { transactions(b, 32) })
+}
+
+func transactions(b *testing.B, hostCPUs int) {
+	const n = 4000
+	p := newPair(b, options{ram: 512 * MiB, disk: diskBytes, hostCPUs: hostCPUs})
 	g := newGuest(p.a.m)
 	p.protect()
 	p.awaitBase()

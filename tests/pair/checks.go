@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"maps"
@@ -51,11 +52,14 @@ func (w *world) checkOutput(p *process, frame []byte) {
 		w.violation("voice", "%v stood still for longer than its replica waits, and lets something out without having asked", p)
 	}
 	w.checkMarker(p)
-	if len(frame) != 8 {
+	if !isReply(frame) {
 		w.count("announcements")
 		return
 	}
 	id := binary.LittleEndian.Uint64(frame)
+	if !bytes.Equal(frame, replyFrame(id)) {
+		w.violation("voice", "%v sends a frame that the guest has not sent", p)
+	}
 	w.mu.Lock()
 	f, seen := w.states[id], w.seen
 	w.counts["frames"]++

@@ -72,6 +72,21 @@ func fillPage(p []byte, page int, value uint32) {
 	le.PutUint32(p[64+4*(value%900):], ^value)
 }
 
+// bulkReplyBytes is the size of every eighth reply, which makes the stream deduplicate its frames.
+const bulkReplyBytes = 8 + memory.PageSize
+
+// replyFrame returns the frame that the guest sends in a state.
+func replyFrame(id uint64) []byte {
+	frame := binary.LittleEndian.AppendUint64(nil, id)
+	if id%8 == 0 {
+		frame = append(frame, make([]byte, bulkReplyBytes-len(frame))...)
+		fillPage(frame[8:], int(id/8%4), uint32(id))
+	}
+	return frame
+}
+
+func isReply(frame []byte) bool { return len(frame) == 8 || len(frame) == bulkReplyBytes }
+
 // pageValue is the value of a page; ok: it is whole.
 func pageValue(p []byte, page int) (value uint32, ok bool) {
 	value = binary.LittleEndian.Uint32(p)

@@ -224,7 +224,7 @@ func (w *world) peerOf(a raftstate.Assignment) ipc.Peer {
 			if a.Mode == raftstate.Protected && p.processID != a.Replica || a.Mode == raftstate.Solo && !p.waits() {
 				continue
 			}
-			peer := ipc.Peer{ProcessID: p.processID, Address: p.processID.String(), SupportsLockstep: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
+			peer := ipc.Peer{ProcessID: p.processID, Address: p.processID.String(), SupportsLockstep: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true, History: true}
 			if w.twoLinks {
 				peer.ExtraAddresses = []string{peer.Address + "/spare"}
 			}
