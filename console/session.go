@@ -15,6 +15,8 @@ type Session struct {
 	// Ends is when the session expires, and IdleUntil when it expires if unused.
 	Ends      time.Time `json:"ends,omitzero"`
 	IdleUntil time.Time `json:"idle_until,omitzero"`
+	// NeedsCodes is true while the session can do nothing but enable the one-time codes that the cluster requires.
+	NeedsCodes bool `json:"needs_codes,omitempty"`
 }
 
 // LoggedIn is a new session.

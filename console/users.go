@@ -81,3 +81,15 @@ func (c *Client) RenewUser(ctx context.Context, name string, r RenewUserRequest)
 func (c *Client) RemoveUser(ctx context.Context, name string, r RemoveUserRequest) (*User, error) {
 	return call[User](ctx, c, http.MethodDelete, "/users/"+url.PathEscape(name), r)
 }
+
+// SetRoleRequest changes a user's role: POST /api/v1/users/{name}/role. It ends the user's sessions.
+type SetRoleRequest struct {
+	Role     auth.Role `json:"role"`
+	Operator string    `json:"operator,omitempty"`
+	DryRun   bool      `json:"dry_run,omitempty"`
+}
+
+// SetRole changes a user's role.
+func (c *Client) SetRole(ctx context.Context, name string, r SetRoleRequest) (*User, error) {
+	return call[User](ctx, c, http.MethodPost, "/users/"+url.PathEscape(name)+"/role", r)
+}

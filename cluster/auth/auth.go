@@ -53,6 +53,8 @@ type User struct {
 	// Former lists the replaced tokens, oldest first. Each stays valid until its own expiry, so that clients have time
 	// to switch.
 	Former []Former `json:"former,omitempty" level:"2"`
+	// RoleChanges counts the changes of Role.
+	RoleChanges uint64 `json:"role_changes,omitempty" level:"6"`
 }
 
 // Former is a token that a later one has replaced.
@@ -131,15 +133,17 @@ func isHex(s string, bytes int) bool {
 	return err == nil && len(b) == bytes && hex.EncodeToString(b) == s
 }
 
-// Change is one log entry. Exactly one of Add, Remove and Renew is set.
+// Change is one log entry. Exactly one of Add, Remove, Renew and SetRole is set.
 type Change struct {
 	Add *User `json:"add,omitempty"`
 	// Remove includes the hash of the user's token, so that a late duplicate of the entry does not affect a later user
 	// of the same name.
-	Remove   *User    `json:"remove,omitempty"`
-	Renew    *Renewal `json:"renew,omitempty" level:"2"`
-	Operator string   `json:"operator,omitempty"`
-	// Remaining, with Remove, are the origins of other administrators. The removal is refused if all of them are gone by then.
+	Remove   *User       `json:"remove,omitempty"`
+	Renew    *Renewal    `json:"renew,omitempty" level:"2"`
+	SetRole  *RoleChange `json:"set_role,omitempty" level:"6"`
+	Operator string      `json:"operator,omitempty"`
+	// Remaining, with Remove or SetRole, are the origins of other administrators. The change is refused if none of them
+	// is one by then.
 	Remaining []string `json:"remaining,omitempty" level:"6"`
 }
 
@@ -176,14 +180,21 @@ type Table struct {
 // Apply applies one change, or returns why it is refused. A duplicate of an applied change succeeds as long as the
 // table still reflects it.
 func (t *Table) Apply(c Change) (refused string) {
+	isLast := len(c.Remaining) > 0 && !slices.ContainsFunc(t.List(), func(u User) bool {
+		return u.Role == Administrator && slices.Contains(c.Remaining, u.Origin())
+	})
 	switch {
+	case c.SetRole != nil && c.Add == nil && c.Remove == nil && c.Renew == nil:
+		return t.setRole(*c.SetRole, isLast)
+	case c.SetRole != nil:
+		return "the change says nothing, or two things"
 	case c.Renew != nil && c.Add == nil && c.Remove == nil:
 		return t.renew(*c.Renew)
 	case c.Renew != nil, (c.Add == nil) == (c.Remove == nil):
 		return "the change says nothing, or two things"
 	case c.Add != nil:
 		return t.add(*c.Add)
-	case len(c.Remaining) > 0 && !slices.ContainsFunc(t.List(), func(u User) bool { return slices.Contains(c.Remaining, u.Origin()) }):
+	case isLast:
 		return fmt.Sprintf("the other administrators were removed meanwhile: add one before you remove %s", c.Remove.Name)
 	}
 	return t.remove(*c.Remove)

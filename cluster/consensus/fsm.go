@@ -178,7 +178,7 @@ func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 			}
 			f.documentChangedAt[e.Post.Kind] = time.Now()
 		}
-		if e.Post.Kind == passwd.Kind || e.Post.Kind == sessionKind {
+		if e.Post.Kind == passwd.Kind || e.Post.Kind == passwd.PolicyKind || e.Post.Kind == sessionKind {
 			f.notifyPermissionsReduced()
 		}
 		return raftstate.Verdict{Applied: refused == "", Reason: refused, Index: l.Index}

@@ -95,6 +95,8 @@ func operationOf(e entry) (o Operation, ok bool) {
 			o.Action, o.Name = "remove a user", e.Access.Remove.Name
 		case e.Access.Renew != nil:
 			o.Action, o.Name = "renew a user's token", e.Access.Renew.Name
+		case e.Access.SetRole != nil:
+			o.Action, o.Name, o.Role = "set-role", e.Access.SetRole.Name, string(e.Access.SetRole.Role)
 		}
 		return o, true
 	case e.Post != nil && e.Post.By != "":

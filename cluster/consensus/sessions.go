@@ -65,9 +65,15 @@ func (f *fsm) sessionRemoved(g sessions.Grant) bool {
 // requiresCode reports whether a user needs a one-time code to get a session. The caller must hold f.mu.
 func (f *fsm) requiresCode(u auth.User) bool {
 	d, _ := f.documents.Get(passwd.Kind, u.Name)
-	l, err := docstore.Read[passwd.Login](d)
-	return err == nil && l.Of == u.Origin() && len(l.Secret) > 0
+	l, _ := docstore.Read[passwd.Login](d) // zero if there is none
+	d, _ = f.documents.Get(passwd.PolicyKind, passwd.PolicyName)
+	policy, _ := docstore.Read[passwd.Policy](d) // likewise
+	return !policy.AllowsToken(u, l)
 }
+
+// hasOtherRole reports whether a local user's role has changed since the session began. That ends it: a wall display's
+// session lasts a year, and must not gain rights.
+func hasOtherRole(g sessions.Grant, u auth.User) bool { return u.RoleChanges > 0 && g.Role != u.Role }
 
 // sessionOwner returns the user to whom a session's grant belongs. If the user has a key, it verifies the user's signature.
 func (n *Node) sessionOwner(g sessions.Grant, purpose string, signed auth.Signed) (auth.User, error) {
@@ -80,6 +86,9 @@ func (n *Node) sessionOwner(g sessions.Grant, purpose string, signed auth.Signed
 		return refuse("it was ended, or never replicated to the members")
 	}
 	u, known := n.fsm.access.Users[g.User]
+	if hasOtherRole(g, u) {
+		return refuse("the user's role was changed")
+	}
 	switch g.Way {
 	case sessions.ByToken:
 		if n.fsm.requiresCode(u) {
@@ -219,6 +228,9 @@ func (n *Node) credentialID(g sessions.Grant) (id string, has bool) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	u, known := n.fsm.access.Users[g.User]
+	if hasOtherRole(g, u) {
+		return "", false
+	}
 	switch g.Way {
 	case sessions.ByToken:
 		return u.Origin(), known && !n.fsm.requiresCode(u)

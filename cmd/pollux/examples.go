@@ -207,8 +207,10 @@ var examples = map[string][]string{
 	},
 	"user logout":   {"pollux user logout ada"},
 	"user password": {"pollux user password ada"},
+	"user policy":   {"pollux user policy --require-totp"},
 	"user remove":   {"pollux user remove jane"},
 	"user renew":    {"pollux user renew jane --overlap 3d"},
+	"user role":     {"pollux user role jane auditor"},
 	"user totp":     {"pollux user totp ada"},
 	"vm run": {
 		`pollux vm run --kernel /boot/vmlinuz --initrd initrd.img --cmdline "console=ttyS0 quiet" --disk root.raw --net tap=tap0 --memory 512M`,

@@ -137,6 +137,32 @@ codes.`,
 	return p.withOutput(cmd)
 }
 
+func (p *app) userPolicyCommand() *cobra.Command {
+	var require bool
+	cmd := &cobra.Command{
+		Use:   "policy",
+		Short: "Show or set whether all local users need one-time codes",
+		Long: `With --require-totp, a user without one-time codes must enable them after the next login. Tokens then work only for
+the API, except those of viewers without a password, such as wall displays.`,
+		Args: cobra.NoArgs,
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) (err error) {
+			var policy *console.LoginPolicy
+			if cmd.Flags().Changed("require-totp") {
+				policy, err = p.client().SetLoginPolicy(ctx, console.SetLoginPolicyRequest{RequireCodes: &require, Operator: operator(), DryRun: isDryRun(cmd)})
+			} else {
+				policy, err = p.client().LoginPolicy(ctx)
+			}
+			return p.respond(cmd, policy, err, func(w io.Writer) {
+				warn(cmd, policy.Warnings)
+				markDryRun(w, isDryRun(cmd))
+				fmt.Fprintf(w, "one-time codes are %s for local users\n", map[bool]string{true: "required", false: "optional"}[policy.RequireCodes])
+			})
+		}),
+	}
+	cmd.Flags().BoolVar(&require, "require-totp", false, "require one-time codes; --require-totp=false makes them optional")
+	return p.withOutput(withDryRun(cmd))
+}
+
 // qrMargin is the quiet zone that scanners need (ISO 18004, section 9.1).
 const qrMargin = 4
 

@@ -175,6 +175,8 @@ var commandLines = map[string]string{
 	"user password":         "ehr --password-file testdata/password",
 	"user sessions":         "",
 	"user totp":             "ehr",
+	"user role":             "ehr viewer",
+	"user policy":           "",
 	"user remove":           "ehr",
 	"user renew":            "ehr",
 	"why":                   "ehr",

@@ -28,7 +28,7 @@ the web console, or both. Permissions depend on the role:
 
 The API is available on members that have an api_address configured.`,
 		p.userAddCommand(), p.userRenewCommand(), p.userListCommand(), p.userRemoveCommand(),
-		p.userPasswordCommand(), p.userTOTPCommand(), p.userSessionsCommand(), p.userLogoutCommand())
+		p.userRoleCommand(), p.userPasswordCommand(), p.userTOTPCommand(), p.userPolicyCommand(), p.userSessionsCommand(), p.userLogoutCommand())
 }
 
 func roleNames() string {
@@ -244,6 +244,26 @@ func (p *app) userRemoveCommand() *cobra.Command {
 			u, err := p.client().RemoveUser(ctx, args[0], console.RemoveUserRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, u, err, func(w io.Writer) {
 				fmt.Fprintf(w, "%s%s %s removed\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], u.Role, u.Name)
+			})
+		}),
+	}
+	return p.withOutput(withDryRun(cmd))
+}
+
+func (p *app) userRoleCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "role NAME ROLE",
+		Short: "Change a user's role",
+		Long:  `The user's sessions are terminated. Tokens stay valid, with the new role.`,
+		Args:  cobra.ExactArgs(2),
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			if !auth.Role(args[1]).Valid() {
+				return usagef("role %q: expected one of %s", args[1], roleNames())
+			}
+			u, err := p.client().SetRole(ctx, args[0], console.SetRoleRequest{Role: auth.Role(args[1]), Operator: operator(), DryRun: isDryRun(cmd)})
+			return p.respond(cmd, u, err, func(w io.Writer) {
+				markDryRun(w, isDryRun(cmd))
+				fmt.Fprintf(w, "%s has the role %s\n", u.Name, u.Role)
 			})
 		}),
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth/passwd"
 	"github.com/pollux-ha/pollux/cluster/auth/sessions"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 func (s *Server) ownAccount(r *http.Request) (any, error) {
@@ -40,6 +41,9 @@ var SetOwnCodes = declare(Declaration{
 	if err != nil {
 		return nil, err
 	}
+	if q.Off && c.d.Users().Policy().RequireCodes {
+		return nil, errdefs.Errorf("this cluster requires one-time codes: change your authenticator instead")
+	}
 	var secret []byte
 	if q.Password == "" && !q.Off {
 		secret = passwd.NewSecret()
@@ -51,7 +55,7 @@ var SetOwnCodes = declare(Declaration{
 			return nil, console.Errorf(console.CodeInvalid, "%v; start again", err)
 		}
 		if _, ok := passwd.CheckCode(secret, q.First, 0, time.Now()); !ok {
-			return nil, console.Errorf(console.CodeRefused, "the code does not match this secret; scan it again, and check the phone's clock. Nothing was changed")
+			return nil, &console.Error{Code: console.CodeRefused, Field: "first", Message: "the code does not match this secret; scan it again, and check the phone's clock. Nothing was changed"}
 		}
 	}
 	return func() error {

@@ -36,6 +36,7 @@ type guard struct {
 	who          func(token string) (auth.User, error) // returns ErrToken for an unknown token
 	session      func(shown string) (*sessions.Session, auth.User, error)
 	requiresCode func(auth.User) bool
+	lacksCodes   func(auth.User) bool
 	now          func() time.Time
 	refusals     refusals
 	// permissionsReduced returns a channel that is closed when any user loses a permission.
@@ -52,6 +53,7 @@ func newGuard(who func(string) (auth.User, error), record func(string, map[strin
 	return &guard{
 		who: who, now: time.Now, refusals: newRefusals(record), inFlight: map[string]int{}, permissionsReduced: func() <-chan struct{} { return nil },
 		requiresCode: func(auth.User) bool { return false },
+		lacksCodes:   func(auth.User) bool { return false },
 		addresses:    throttle.New(addressPerSecond, addressBurst, maxTrackedAddresses),
 		failures:     throttle.New(failurePerSecond, failureBurst, maxTrackedAddresses),
 		users:        throttle.New(userPerSecond, userBurst, maxTrackedUsers),

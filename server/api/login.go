@@ -107,6 +107,7 @@ func (s *Server) login(r *http.Request) (any, error) {
 		return nil, err
 	}
 	response := asSession(session, u)
+	response.NeedsCodes = s.guard.lacksCodes(u)
 	if q.Cookie {
 		return withCookie{response, session}, nil
 	}

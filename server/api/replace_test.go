@@ -24,6 +24,7 @@ var replacesNothing = map[string]string{
 		/alarms/{id}/acknowledge /certificates/copy /encryption/enable /encryption/keys /guests /guests/{name}/clone /guests/{name}/scan-backups
 		/guests/{name}/snapshot /holds /holds/release /images/{name} /images/{name}/import /incidents/{id}/acknowledge /memory-errors /qualifications
 		/reviews /seals/accept /session/logout /sites/{name}/revoke /tokens /users /users/{name}/logout`,
+	"its request has one value, which is required": `/login-policy /users/{name}/role`,
 	"it sets a new secret, and the old one can't be read": `
 		/certificates/renew /encryption/rotate /session/codes /session/password /users/{name}/codes /users/{name}/password /users/{name}/renew`,
 }

@@ -81,6 +81,7 @@ func (s *Server) endpoints() []endpoint {
 		get[console.Seals]("/api/v1/seals", readers, s.seals, "List the sealed logs and their problems"),
 		get[[]console.User]("/api/v1/users", overseers, s.users, "List users"),
 		get[[]console.UserSession]("/api/v1/sessions", overseers, s.sessions, "List the sessions of all users"),
+		get[console.LoginPolicy]("/api/v1/login-policy", everyUser, s.loginPolicy, "Show whether local users must give one-time codes"),
 		get[console.Session]("/api/v1/session", everyUser, s.whoAmI, "Show the authenticated caller"),
 		post[console.LoginRequest, console.LoggedIn]("/api/v1/session", s.login, "Log in"),
 		get[console.Account]("/api/v1/session/account", everyUser, s.ownAccount, "Show the caller's user and sessions"),

@@ -78,7 +78,7 @@ func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
 		s.provider = sso.NewProvider(login.OIDC, fenceagent.ReadSecrets)
 	}
 	s.guard.session, s.guard.permissionsReduced, s.seal = d.Users().Session, d.Node().PermissionsReduced, d.Identity().Sign
-	s.guard.requiresCode = d.Users().RequiresCode
+	s.guard.requiresCode, s.guard.lacksCodes = d.Users().RequiresCode, d.Users().LacksCodes
 	s.overview = overview.New(d, log, s.pageAddresses)
 	s.latest, s.incidentLog = s.overview.Now, s.overview
 	s.journal = overview.NewTaskJournal(d.History())
@@ -132,7 +132,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
 		defer done()
 		s.renewSession(w.Header(), admitted)
 		admitted = withOrigin(admitted, e, op)
-		v, err = e.answer(admitted)
+		v, err = s.guard.untilEnrolled(e)(admitted)
 		op.end(admitted, err, s.auditor)
 		if p, ok := v.(page); ok && err == nil {
 			p(w, admitted)

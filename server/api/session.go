@@ -106,7 +106,9 @@ func (s *Server) whoAmI(r *http.Request) (any, error) {
 		return nil, console.Errorf(console.CodeInvalid, "a caller on the Unix socket needs no session")
 	}
 	if session, has := sessionOf(r); has {
-		return asSession(session, auth.User{Name: c.Name, Role: c.Role}), nil
+		own := asSession(session, auth.User{Name: c.Name, Role: c.Role})
+		own.NeedsCodes = s.guard.needsCodes(r)
+		return own, nil
 	}
 	return console.Session{Name: c.Name, Role: c.Role}, nil
 }

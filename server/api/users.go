@@ -96,6 +96,17 @@ var RenewUser = declare(Declaration{
 	return func() error { return withToken(out)(c.d.Users().Renew(c.ctx, c.name, expires, overlap, q.Operator)) }, err
 })
 
+var SetRole = declare(Declaration{
+	Name: "set-role", Route: "POST /api/v1/users/{name}/role", Summary: "Change a user's role",
+	Roles: admins, Level: 6,
+	Audit: logged("change", "changed", "the role[ of {name}][ from {before}][ to {role}]", opinfo.Users|opinfo.Exception),
+}, func(c *call, q *console.SetRoleRequest, out *console.User) (action, error) {
+	u, _, err := c.d.Users().CheckRole(c.ctx, c.name, q.Role)
+	*out = c.asUser(u)
+	out.Role = q.Role
+	return func() error { return c.d.Users().SetRole(c.ctx, c.name, q.Role, q.Operator) }, err
+})
+
 var RemoveUser = declare(Declaration{
 	Name: "remove a user", Route: "DELETE /api/v1/users/{name}", Summary: "Remove a user",
 	Roles:   admins,

@@ -51,8 +51,8 @@ func (s *Users) LoginMethods(u auth.User) (token, password, code bool) {
 
 // RequiresCode reports whether a user must give a one-time code to log in.
 func (s *Users) RequiresCode(u auth.User) bool {
-	_, _, code := s.LoginMethods(u)
-	return code
+	l, _, _ := s.login(u)
+	return !s.Policy().AllowsToken(u, l)
 }
 
 // AddWithPassword creates a user who has a password but no token yet.
@@ -79,7 +79,7 @@ func (s *Users) AddWithPassword(ctx context.Context, name string, role auth.Role
 // CheckPassword returns an error if the user cannot be given this password.
 func (s *Users) CheckPassword(name, password string) error {
 	if err := passwd.CheckPassword(name, password); err != nil {
-		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+		return errdefs.At("password", fmt.Errorf("%w: %w", errdefs.ErrRefused, err))
 	}
 	return s.node.CheckLevel(expiryLevel)
 }
@@ -160,7 +160,7 @@ func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, verif
 	if err := s.post(ctx, d, l, operator); err != nil || len(secret) == 0 {
 		return err
 	}
-	s.endOtherSessions(ctx, name, verified, operator)
+	s.endAll(ctx, s.Sessions(), name, verified, operator)
 	return nil
 }
 

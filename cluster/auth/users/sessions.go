@@ -142,10 +142,9 @@ func (s *Users) EndSessions(ctx context.Context, user, id, operator string) ([]s
 	return all, nil
 }
 
-// endOtherSessions ends all sessions of a user but one. Those that can't be ended now end here at once, and elsewhere
-// when there is a quorum.
-func (s *Users) endOtherSessions(ctx context.Context, user, except, operator string) {
-	all, _ := s.SessionsOf(user, "") // there may be none
+// endAll ends a user's sessions among all and those that await registration, except one. Those that can't be ended now
+// end here at once, and elsewhere when there is a quorum.
+func (s *Users) endAll(ctx context.Context, all []sessions.Grant, user, except, operator string) {
 	for _, l := range s.pending.list() {
 		all = append(all, l.Grant)
 	}

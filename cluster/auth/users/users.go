@@ -26,7 +26,7 @@ type Users struct {
 	codes        sync.Mutex       // held while a one-time code is consumed
 	lastCodeStep map[string]int64 // time step of each user's last code on this member
 
-	removing sync.Mutex // held from the check of a removal until it is applied
+	removing sync.Mutex // held from the check of a removal or change of role until it is applied
 
 	pending pendingSessions
 }
@@ -121,15 +121,15 @@ const expiryLevel = 2
 // means never.
 func (s *Users) CheckAdd(name string, role auth.Role, expires time.Time) error {
 	if err := names.User(name); err != nil {
-		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+		return errdefs.At("name", fmt.Errorf("%w: %w", errdefs.ErrRefused, err))
 	}
 	if !role.Valid() {
-		return fmt.Errorf("%w: unknown role %q; the roles are %v", errdefs.ErrRefused, role, auth.Roles)
+		return errUnknownRole(role)
 	}
 	if u, ok := s.user(name); ok {
-		return fmt.Errorf("%w: user %q already exists (%s); remove it first, or give it a new token: `pollux user renew %s`", errdefs.ErrRefused, name, u.Role, textfmt.Shell(name))
+		return errdefs.At("name", fmt.Errorf("%w: user %q already exists (%s); remove it first, or give it a new token: `pollux user renew %s`", errdefs.ErrRefused, name, u.Role, textfmt.Shell(name)))
 	}
-	return s.checkExpires(expires)
+	return errdefs.At("expires", s.checkExpires(expires))
 }
 
 func (s *Users) user(name string) (auth.User, bool) {
