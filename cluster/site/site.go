@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
@@ -83,20 +84,21 @@ type From struct {
 
 // Complete fills in the defaults and validates the settings.
 func (s *Settings) Complete() error {
-	errs := []error{names.Site(s.Name), complete(&s.MaxAgeSeconds, DefaultMaxAge, "the maximum age of a site copy")}
+	errs := []error{errdefs.At("name", names.Site(s.Name)), errdefs.At("max_age_seconds", complete(&s.MaxAgeSeconds, DefaultMaxAge, "the maximum age of a site copy"))}
 	switch {
 	case (s.To == nil) == (s.From == nil):
 		errs = append(errs, errors.New("a site either receives copies or sends them"))
 	case s.To != nil:
 		errs = append(errs, s.To.check())
 	default:
-		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), s.From.CheckCounts(), complete(&s.From.KeepSeconds, DefaultKeep, "the retention of site copies"))
-		errs = append(errs, retention.CheckLock(s.From.LockSeconds))
+		errs = append(errs, errdefs.At("directory", backupplan.CheckDirectory(s.From.Directory)), s.From.CheckCounts())
+		errs = append(errs, errdefs.At("keep_seconds", complete(&s.From.KeepSeconds, DefaultKeep, "the retention of site copies")))
+		errs = append(errs, errdefs.At("lock_seconds", retention.CheckLock(s.From.LockSeconds)))
 		if s.From.ReuseBackups != "" {
-			errs = append(errs, backupplan.CheckDirectory(s.From.ReuseBackups))
+			errs = append(errs, errdefs.At("reuse_backups", backupplan.CheckDirectory(s.From.ReuseBackups)))
 		}
 		if s.From.QuotaBytes <= 0 {
-			errs = append(errs, errors.New("specify a quota: the disk space that the site's copies may use"))
+			errs = append(errs, errdefs.At("quota_bytes", errors.New("specify a quota: the disk space that the site's copies may use")))
 		}
 	}
 	return errors.Join(errs...)
@@ -115,15 +117,15 @@ func complete(seconds *int64, fallback time.Duration, what string) error {
 func (t *To) check() error {
 	switch u, err := url.Parse("https://" + t.Address); {
 	case err != nil || u.Host != t.Address || u.Hostname() == "" || u.Port() == "" || len(t.Address) > maxAddressLength:
-		return errors.New("specify the api_address of the other site's host, like 10.78.1.1:7702")
+		return errdefs.At("address", errors.New("specify the api_address of the other site's host, like 10.78.1.1:7702"))
 	case t.RateBytes != 0 && t.RateBytes < MinRate:
-		return fmt.Errorf("the rate must be at least %d KiB/s", MinRate>>10)
+		return errdefs.At("rate_bytes", fmt.Errorf("the rate must be at least %d KiB/s", MinRate>>10))
 	case len(t.Guests) > MaxGuests:
-		return fmt.Errorf("a site accepts at most %d guests", MaxGuests)
+		return errdefs.At("guests", fmt.Errorf("a site accepts at most %d guests", MaxGuests))
 	}
 	for _, guest := range t.Guests {
 		if err := names.Guest(guest); err != nil {
-			return err
+			return errdefs.At("guests", err)
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
@@ -40,10 +41,10 @@ type Schedule struct {
 func Parse(text, zone string) (Schedule, error) {
 	s, err := parse(text)
 	if err != nil {
-		return Schedule{}, fmt.Errorf("the schedule %q: %w; write it like %s", textfmt.Short(text, maxQuoted), err, Forms)
+		return Schedule{}, errdefs.At("when", fmt.Errorf("the schedule %q: %w; write it like %s", textfmt.Short(text, maxQuoted), err, Forms))
 	}
 	if s.zone, err = Zone(zone); err != nil {
-		return Schedule{}, err
+		return Schedule{}, errdefs.At("zone", err)
 	}
 	return s, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/keyring"
 	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
@@ -38,7 +39,7 @@ func takeKey(purpose keyring.Purpose) func(*call, *console.EncryptionKeyRequest,
 	return func(c *call, q *console.EncryptionKeyRequest, out *console.Encryption) (action, error) {
 		keys, err := encryption.Parse(q.Key)
 		if err != nil {
-			return nil, invalid(err)
+			return nil, invalid(errdefs.At("key", err))
 		}
 		for _, t := range c.Sites.Status(time.Now()) {
 			if purpose == keyring.Enable && t.To != nil {

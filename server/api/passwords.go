@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth/sessions"
 	"github.com/pollux-ha/pollux/cluster/auth/users"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 func (s *Server) asUser(u auth.User) console.User {
@@ -39,7 +40,7 @@ var SetPassword = declare(Declaration{
 		u, err := c.d.Users().SetPassword(c.ctx, c.name, q.Password, q.Operator)
 		*out = c.asUser(u)
 		return err
-	}, cmp.Or(err, c.d.Users().CheckPassword(c.name, q.Password))
+	}, cmp.Or(err, errdefs.At("password", c.d.Users().CheckPassword(c.name, q.Password)))
 })
 
 var ChangePassword = declare(Declaration{
@@ -73,7 +74,7 @@ var ChangePassword = declare(Declaration{
 			c.response = withCookie{out.Session, session}
 		}
 		return nil
-	}, c.d.Users().CheckPassword(user.Name, q.New)
+	}, errdefs.At("new", c.d.Users().CheckPassword(user.Name, q.New))
 })
 
 var SetCodes = declare(Declaration{

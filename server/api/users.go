@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"errors"
 	"net/http"
 	"slices"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/auth/users"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 const defaultOverlap = 7 * 24 * time.Hour
@@ -57,7 +57,7 @@ var AddUser = declare(Declaration{
 		u, err := c.d.Users().AddWithPassword(c.ctx, q.Name, q.Role, q.Password, q.Operator)
 		out.User = c.asUser(u)
 		return err
-	}, errors.Join(err, c.d.Users().CheckPassword(q.Name, q.Password))
+	}, cmp.Or(err, errdefs.At("password", c.d.Users().CheckPassword(q.Name, q.Password)))
 })
 
 // withToken completes a response from the results of a call that issues a token.

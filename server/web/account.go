@@ -12,7 +12,6 @@ import (
 	"rsc.io/qr"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/server/api"
 )
 
@@ -30,13 +29,9 @@ type accountBody struct {
 	Expires, FormerUntil   time.Time
 	Ended                  bool
 	Sessions               []ownSession
-	Wrong                  string // error from the last form
 }
 
-func viewAccount(v *pageRequest) (*view, error) { return accountView(v, nil) }
-
-// accountView returns the account page, with the error of a failed operation if there is one.
-func accountView(v *pageRequest, failed error) (*view, error) {
+func viewAccount(v *pageRequest) (*view, error) {
 	var a console.Account
 	if err := v.get("/session/account", &a); err != nil {
 		return nil, err
@@ -61,30 +56,22 @@ func accountView(v *pageRequest, failed error) (*view, error) {
 	case b.Password:
 		o.Lead = "You log in with a password only. Enable one-time codes in case it is compromised."
 	default:
-		o.Lead = "You log in with a token. An administrator can set a password for you: `pollux user password " + textfmt.Shell(v.who.Name) + "`."
-	}
-	if failed != nil {
-		e := asError(failed)
-		b.Wrong, o.status = errorSentence(e, v.who.Name), e.Code.HTTPStatus()
+		o.Lead = "You log in with a token. An administrator can set a password for you, under Users."
 	}
 	return o, nil
 }
 
-// accountError shows the account page again with an error.
-func accountError(v *pageRequest, failed error) (string, *view, error) {
-	o, err := accountView(v, failed)
-	return "", o, err
-}
+var errPasswordsDiffer = wrongField("again", console.CodeInvalid, "the passwords do not match; nothing was changed")
 
 // changePassword changes the user's password. All sessions end, and this browser gets a new one.
 func changePassword(v *pageRequest, q url.Values) (string, *view, error) {
 	if q.Get("new") != q.Get("again") {
-		return accountError(v, console.Errorf(console.CodeInvalid, "the new passwords do not match; nothing was changed"))
+		return "", nil, errPasswordsDiffer
 	}
 	var s console.LoggedIn
 	body := console.ChangePasswordRequest{Password: q.Get("password"), Code: q.Get("code"), New: q.Get("new")}
 	if err := v.run(api.ChangePassword.Request("", body), &s); err != nil {
-		return accountError(v, err)
+		return "", nil, err
 	}
 	if s.Token != "" {
 		v.header.Del("Set-Cookie")
@@ -96,8 +83,9 @@ func changePassword(v *pageRequest, q url.Values) (string, *view, error) {
 // codesBody is a new secret for the user's authenticator app.
 type codesBody struct {
 	console.OwnCodes
-	Has   bool // codes are already enabled
-	Wrong string
+	Has     bool // codes are already enabled
+	Wrong   string
+	WrongAt string // the field that Wrong is about, if any
 }
 
 // Groups returns the secret in groups of four characters, for typing.
@@ -109,10 +97,10 @@ func (b codesBody) Groups() string {
 	return strings.Join(all, " ")
 }
 
-// QR returns the secret as a QR code, dark on light whatever the page's colours.
-func (b codesBody) QR() template.HTML {
+// qrCode draws a secret as a QR code, dark on light whatever the page's colours.
+func qrCode(uri string) template.HTML {
 	const margin = 4 // the quiet zone that scanners need
-	c, err := qr.Encode(b.URI, qr.M)
+	c, err := qr.Encode(uri, qr.M)
 	if err != nil {
 		return "" // the page also shows the secret as text
 	}
@@ -133,7 +121,7 @@ func codesView(c console.OwnCodes, has bool, failed error) *view {
 	o := &view{Heading: "One-time codes", Lead: "Scan this with an authenticator app, or enter the key manually. Then enter a code to enable one-time codes.", Body: &b}
 	if failed != nil {
 		e := asError(failed)
-		b.Wrong, o.status = errorSentence(e), e.Code.HTTPStatus()
+		b.Wrong, b.WrongAt, o.status = errorSentence(e), e.Field, e.Code.HTTPStatus()
 	}
 	return o
 }
@@ -148,7 +136,11 @@ func viewCodes(v *pageRequest) (*view, error) {
 	if err := v.run(api.SetOwnCodes.Request("", console.OwnCodesRequest{}), &c); err != nil {
 		return nil, err
 	}
-	return codesView(c, a.User != nil && slices.Contains(a.User.Logins, console.LoginCode), nil), nil
+	o := codesView(c, a.User != nil && slices.Contains(a.User.Logins, console.LoginCode), nil)
+	if v.who.NeedsCodes {
+		o.Heading, o.Tone = "This cluster requires one-time codes", toneWarning
+	}
+	return o, nil
 }
 
 func switchCodesOn(v *pageRequest, q url.Values) (string, *view, error) {
@@ -161,10 +153,7 @@ func switchCodesOn(v *pageRequest, q url.Values) (string, *view, error) {
 
 func switchCodesOff(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.OwnCodesRequest{Off: true, Password: q.Get("password"), Code: q.Get("code")}
-	if err := v.run(api.SetOwnCodes.Request("", body), nil); err != nil {
-		return accountError(v, err)
-	}
-	return "/account", nil, nil
+	return "/account", nil, v.run(api.SetOwnCodes.Request("", body), nil)
 }
 
 // endSession ends one of the user's sessions, such as one left open elsewhere.
@@ -172,8 +161,5 @@ func endSession(v *pageRequest, q url.Values) (string, *view, error) {
 	if q.Get("session") == "" {
 		return "", nil, console.Errorf(console.CodeInvalid, "no session specified")
 	}
-	if err := v.run(api.EndOwnSessions.Request("", console.EndSessionsRequest{Session: q.Get("session")}), nil); err != nil {
-		return accountError(v, err)
-	}
-	return "/account", nil, nil
+	return "/account", nil, v.run(api.EndOwnSessions.Request("", console.EndSessionsRequest{Session: q.Get("session")}), nil)
 }

@@ -21,6 +21,8 @@ type action[T any] struct {
 	Title string // the button's label
 	// Notice describes its effect. %[1]s is the name, and for a guest %[2]s is its host and %[3]s its replica's host.
 	Notice string
+	// heading replaces the question above its form, which names the object.
+	heading string
 	// Typed requires the name to be typed, because the action is destructive.
 	Typed  bool
 	Group  *actionGroup // nil: always visible
@@ -59,6 +61,9 @@ type field[T any] struct {
 	Options           func(*pageRequest, T) []option // choices that the API lists; the URL may preselect one
 	Must              bool
 	Secret            bool           // it is never shown
+	Masked            bool           // it is typed like a password, and sent back after an error
+	Field             string         // its name in API errors, if that is another
+	Main              bool           // a refusal that names no field is about this one
 	Now               func(T) string // the initial value
 	// Zero is the special meaning of 0, if it has one. The form shows 0 as an empty field.
 	Zero string
@@ -94,6 +99,7 @@ type offer struct {
 	Unavailable            string // why it is disabled
 	Against                string // why it would be refused now
 	Refused                bool   // it was submitted and refused
+	NameWrong              string // the error of the typed name
 	Foreseen               string // its side effects
 	Warned                 string // the field values for which Foreseen holds
 	Answer                 string // its result
@@ -107,6 +113,7 @@ type choice struct {
 	Must, Secret      bool
 	Unset             bool // it may be left empty
 	Value             string
+	Wrong             string // its error message
 }
 
 // offer prepares an action on t for display.
@@ -114,7 +121,7 @@ func (a *actionSet[T]) offer(o *action[T], t T) offer {
 	f := offer{ID: o.ID, Title: o.Title, Explanation: a.formatNotice(o.Notice, t), Typed: o.Typed, Group: o.Group, Asks: len(o.Fields) > 0, Name: a.name(t), Word: a.noun}
 	f.Saves = o.Group.isSetting() && f.Asks
 	f.Page, f.Tab = a.page+url.PathEscape(f.Name), cmp.Or(o.tab, o.Group.tab())
-	if a.listed {
+	if a.listed || f.Name == "" {
 		f.Page, f.Tab = a.after, ""
 	}
 	if len(o.Fields) > 0 && o.Fields[0].Now != nil {
@@ -146,7 +153,7 @@ func (a *actionSet[T]) form(v *pageRequest, o *action[T], t T, typed url.Values)
 		f.Foreseen = o.affects(t)
 	}
 	for _, i := range o.Fields {
-		c := choice{Name: i.Name, Label: i.Label, Help: i.Help, Choices: i.Choices, Must: i.Must, Secret: i.Secret}
+		c := choice{Name: i.Name, Label: i.Label, Help: i.Help, Choices: i.Choices, Must: i.Must, Secret: i.Secret || i.Masked}
 		if i.Zero != "" {
 			c.Help, c.Must, c.Unset = "Empty: "+i.Zero, false, true
 		}
@@ -246,6 +253,9 @@ func (a *actionSet[T]) confirmView(v *pageRequest) (*view, error) {
 }
 
 func (o *action[T]) confirmation(f offer) *view {
+	if o.heading != "" {
+		return &view{Heading: o.heading, Lead: f.Explanation, Body: f}
+	}
 	if f.Saves {
 		return &view{Heading: f.Name + ": " + o.Title, Lead: f.Explanation, Body: f}
 	}
@@ -304,9 +314,12 @@ func (a *actionSet[T]) submit(v *pageRequest, q url.Values) (string, *view, erro
 		})
 		e := asError(err)
 		f := a.form(v, o, t, typed)
-		f.Against, f.Refused = e.Message, true
+		o.showError(&f, e)
 		again := o.confirmation(f)
 		again.Heading, again.status = fmt.Sprintf("%s: failed for %s", o.Title, f.Name), e.Code.HTTPStatus()
+		if o.heading != "" {
+			again.Heading = o.heading + ": failed"
+		}
 		again.Tone = cmp.Or(again.Tone, toneWarning)
 		return "", again, nil
 	}
@@ -326,14 +339,32 @@ func (a *actionSet[T]) submit(v *pageRequest, q url.Values) (string, *view, erro
 	return "", shown, nil
 }
 
+// showError puts an error beside its field, or else above the form.
+func (o *action[T]) showError(f *offer, e *console.Error) {
+	f.Refused = true
+	inputs := make([]input, len(o.Fields))
+	for i, field := range o.Fields {
+		inputs[i] = input{Name: field.Name, Field: field.Field, Main: field.Main}
+	}
+	name := blame(e, inputs)
+	switch i := slices.IndexFunc(f.Inputs, func(c choice) bool { return c.Name == name }); {
+	case o.Typed && e.Field == "name":
+		f.NameWrong = e.Message
+	case i >= 0:
+		f.Inputs[i].Wrong = refusal(e)
+	default:
+		f.Against = refusal(e)
+	}
+}
+
 // validate returns an error if the confirmation or a required field is missing.
 func (o *action[T]) validate(name string, q url.Values) error {
 	if o.Typed && q.Get("name") != name {
-		return console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
+		return wrongField("name", console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
 	}
 	for _, f := range o.Fields {
 		if f.Must && strings.TrimSpace(q.Get(f.Name)) == "" {
-			return console.Errorf(console.CodeInvalid, "%q is required. Nothing was changed.", f.Label)
+			return wrongField(f.Name, console.CodeInvalid, "%q is required. Nothing was changed.", f.Label)
 		}
 	}
 	return nil
@@ -342,5 +373,9 @@ func (o *action[T]) validate(name string, q url.Values) error {
 // parseNumber reads a field and multiplies it by its unit. A value that a form shows with a fraction comes back
 // unchanged.
 func parseNumber(q url.Values, name string, times float64) (float64, error) {
-	return api.ParseNumber(q.Get(name), times)
+	n, err := api.ParseNumber(q.Get(name), times)
+	if err != nil {
+		return 0, wrongField(name, console.CodeInvalid, "%s", asError(err).Message)
+	}
+	return n, nil
 }

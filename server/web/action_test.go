@@ -51,11 +51,11 @@ func TestOperations(t *testing.T) {
 			Body: m{"address": "10.0.0.5/24", "probes": []any{"tcp:443", "command:sql"}, "timeout_seconds": 60.0, "room_bytes": 2097152.0, "compare_seconds": 10.0}}},
 		{"/guests/nobody/do/switchover", nil, nil},
 		{"/guests/ehr-web/do/dance", nil, nil},
-		{"/users/ben/remove", url.Values{"name": {"be"}}, nil},
+		{"/users/ben/do/remove", url.Values{"name": {"be"}}, nil},
 		{"/alarms/disk-b/release", nil, &invented.Operation{Method: "DELETE", Path: "/alarms/disk-b/acknowledge", Body: m{}}},
 		{"/hosts/a/maintenance", url.Values{"on": {"yes"}, "note": {"new fan"}}, &invented.Operation{Method: "POST", Path: "/members/a/maintenance", Body: m{"on": true, "note": "new fan", "wait_seconds": -1.0}}},
 		{"/hosts/a/maintenance", nil, &invented.Operation{Method: "POST", Path: "/members/a/maintenance", Body: m{"on": false, "wait_seconds": -1.0}}},
-		{"/users/ben/remove", url.Values{"name": {"ben"}}, &invented.Operation{Method: "DELETE", Path: "/users/ben", Body: m{}}},
+		{"/users/ben/do/remove", url.Values{"name": {"ben"}}, &invented.Operation{Method: "DELETE", Path: "/users/ben", Body: m{}}},
 	} {
 		site := invented.Night().WithPast(time.Now())
 		a := post(New(site, nil), c.path, c.fields)

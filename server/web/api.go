@@ -26,6 +26,8 @@ type API interface {
 type caller struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
+	// NeedsCodes is true until the user has enabled the one-time codes that the cluster requires.
+	NeedsCodes bool `json:"needs_codes"`
 }
 
 // permission is an operation's declaration, or a part of it that has its own roles.
@@ -38,8 +40,8 @@ func (c caller) Can(operation string) bool { return c.can(templateOperations[ope
 
 var templateOperations = map[string]permission{
 	"AcceptLog": api.AcceptLog, "AddReceiver": api.AddReceiver, "AddUser": api.AddUser, "ArchiveLogs": api.ArchiveLogs,
-	"CancelDiskJob": api.CancelDiskJob, "CreateGuest": api.CreateGuest, "IssueToken": api.IssueToken, "RenewUser": api.RenewUser,
-	"ScanBackups": api.ScanBackups, "SetBackupPolicy": api.SetBackupPolicy, "SetLabels": api.SetLabels, "SetPlacement": api.SetPlacement,
+	"CancelDiskJob": api.CancelDiskJob, "CreateGuest": api.CreateGuest, "IssueToken": api.IssueToken,
+	"ScanBackups": api.ScanBackups, "SetBackupPolicy": api.SetBackupPolicy, "SetLabels": api.SetLabels, "SetLoginPolicy": api.SetLoginPolicy, "SetPlacement": api.SetPlacement,
 	"ForgetStorage": api.ForgetStorage, "PurgeStorage": api.PurgeStorage,
 	"SetHardware": api.SetHardware, "SetSite": api.SetSite, "EnableEncryption": api.EnableEncryption, "TestReceiver": api.TestReceiver, "CollectGuestData": api.CollectGuestData,
 }

@@ -49,8 +49,8 @@ var policyActions = actionSet[backupPolicy]{
 		return backupPolicy{}, cmp.Or[error](err, &console.Error{Code: codeNoPage})
 	},
 	actions: []action[backupPolicy]{
-		{ID: "create", Title: "Backup policy", Group: schedulesGroup, Notice: policyNotice, gone: true, warns: alwaysWarns[backupPolicy], call: bind(api.SetBackupPolicy, policyBody),
-			Fields: append([]field[backupPolicy]{{Name: "policy", Label: "Name", Help: "Lowercase letters, digits and hyphens", Must: true}}, policyFields()...)},
+		{ID: "create", Title: "Backup policy", heading: "New backup policy", Group: schedulesGroup, Notice: policyNotice, gone: true, warns: alwaysWarns[backupPolicy], call: bind(api.SetBackupPolicy, policyBody),
+			Fields: append([]field[backupPolicy]{{Name: "policy", Field: "name", Label: "Name", Help: "Lowercase letters, digits and hyphens", Must: true}}, policyFields()...)},
 		{ID: "edit", Title: "Backup policy", Group: schedulesGroup, Notice: policyNotice, gone: true, warns: alwaysWarns[backupPolicy], call: bind(api.SetBackupPolicy, policyBody), Fields: policyFields()},
 		{ID: "remove", Title: "Remove", Notice: "Its guests follow the next policy that selects them, if any. Existing backups are kept.", Typed: true, gone: true, checked: true, preview: consequences,
 			call: bind(api.RemoveBackupPolicy, func(backupPolicy, *formValues) console.BackupOrder { return console.BackupOrder{} })},
@@ -76,7 +76,7 @@ func policyFields() []field[backupPolicy] {
 	for _, f := range setPlanAction.Fields {
 		if f.Name != "host" {
 			fields = append(fields, field[backupPolicy]{
-				Name: f.Name, Label: f.Label, Help: f.Help, Choices: f.Choices, Must: f.Must, Zero: f.Zero, Now: func(p backupPolicy) string { return f.Now(guestWith(p)) },
+				Name: f.Name, Field: f.Field, Label: f.Label, Help: f.Help, Choices: f.Choices, Must: f.Must, Zero: f.Zero, Now: func(p backupPolicy) string { return f.Now(guestWith(p)) },
 			})
 		}
 	}

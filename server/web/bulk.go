@@ -81,7 +81,7 @@ func submitBulk(v *pageRequest, q url.Values) (string, *view, error) {
 		return "", nil, err
 	}
 	if number := strconv.Itoa(len(r.Guests)); b.Typed && strings.TrimSpace(q.Get("number")) != number {
-		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The number you typed does not match %s. Nothing was changed.", number)
+		return "", nil, wrongField("number", console.CodeNeedsConfirmation, "The number you typed does not match %s. Nothing was changed.", number)
 	}
 	r.Confirm, b.Given = r.Guests, true
 	if err := v.run(api.OrderSeveral.Request("", r), &b.Several); err != nil {

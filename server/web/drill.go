@@ -27,7 +27,7 @@ var (
 		ID: "drill-plan", tab: historyTab, Group: protectionGroup, Title: "Drill schedule",
 		Notice: "Runs a drill of %[1]s at these times. A scheduled drill that does not pass raises an alarm.",
 		Fields: append([]guestField{
-			{Name: "schedule", Label: "Schedule", Help: `For example "sun 03:30" or "every 12h". Empty: no drills`, Now: func(g *console.Guest) string { return currentDrillPlan(g).Schedule }},
+			{Name: "schedule", Field: "when", Label: "Schedule", Help: `For example "sun 03:30" or "every 12h". Empty: no drills`, Now: func(g *console.Guest) string { return currentDrillPlan(g).Schedule }},
 			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return currentDrillPlan(g).Zone }},
 		}, drillFields...),
 		call: bind(api.ScheduleDrills, func(_ *console.Guest, q *formValues) console.DrillPlanRequest {

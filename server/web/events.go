@@ -226,7 +226,7 @@ func submitReview(v *pageRequest, q url.Values) (string, *view, error) {
 	switch days, err := strconv.ParseUint(q.Get("days"), 10, 16); {
 	case q.Get("days") == "":
 	case err != nil:
-		return "", nil, console.Errorf(console.CodeInvalid, "%q is not a number of days. Nothing was recorded.", q.Get("days"))
+		return "", nil, wrongField("days", console.CodeInvalid, "%q is not a number of days. Nothing was recorded.", q.Get("days"))
 	case days == 0:
 		r.NextSeconds = -1
 	default:

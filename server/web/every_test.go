@@ -108,9 +108,14 @@ var given = map[string]struct {
 	"POST /api/v1/session/password":              {"/account/password", nil, "/account", `action="/account/password"`},
 	"POST /api/v1/session/codes":                 {"/account/codes/on", nil, "/account", `href="/account/codes"`},
 	"POST /api/v1/session/logout":                {"/account/logout", url.Values{"session": {"s1"}}, "/account", `action="/account/logout"`},
-	"POST /api/v1/users":                         {"/users", url.Values{"name": {"x"}, "role": {"viewer"}}, "/users", `action="/users"`},
-	"POST /api/v1/users/{name}/renew":            {"/users/ben/renew", nil, "/users", `href="/users/ben"`},
-	"DELETE /api/v1/users/{name}":                {"/users/ben/remove", url.Values{"name": {"ben"}}, "/users", `href="/users/ben"`},
+	"POST /api/v1/users":                         {"/users/_all/do/new", url.Values{"user": {"x"}, "role": {"viewer"}, "password": {"p"}, "again": {"p"}}, "/users", `href="/users/_all/do/new"`},
+	"POST /api/v1/login-policy":                  {"/users/_all/do/require-codes", nil, "/users", `href="/users/_all/do/require-codes"`},
+	"POST /api/v1/users/{name}/role":             {"/users/ben/do/role", url.Values{"role": {"viewer"}}, "/users/ben", `/do/role"`},
+	"POST /api/v1/users/{name}/password":         {"/users/ben/do/password", url.Values{"password": {"p"}, "again": {"p"}}, "/users/ben", `/do/password"`},
+	"POST /api/v1/users/{name}/codes":            {"/users/ben/do/reset-codes", url.Values{"name": {"ben"}}, "/users/ben", `/do/reset-codes"`},
+	"POST /api/v1/users/{name}/logout":           {"/users/ben/do/logout", nil, "/users/ben", `/do/logout"`},
+	"POST /api/v1/users/{name}/renew":            {"/users/ben/do/renew", nil, "/users/ben", `/do/renew"`},
+	"DELETE /api/v1/users/{name}":                {"/users/ben/do/remove", url.Values{"name": {"ben"}}, "/users/ben", `/do/remove"`},
 	"POST /api/v1/receivers":                     {"/new-receiver/email", url.Values{"name": {"x"}}, "/receivers", `href="/new-receiver/email"`},
 	"DELETE /api/v1/receivers/{name}":            {"/receivers/night/remove", url.Values{"name": {"night"}}, "/receivers", `href="/receivers/night"`},
 	"POST /api/v1/receivers/{name}/test":         {"/receivers/night/test", nil, "/receivers", `action="/receivers/night/test"`},
@@ -143,9 +148,6 @@ var leftOut = map[string]string{
 	"POST /api/v1/host-shutdown":              "a machine asks it when it shuts down. Maintenance is for people",
 	"POST /api/v1/certificates/copy":          "the copy of the key is a file of the user who confirms it",
 	"POST /api/v1/certificates/renew":         "members renew theirs by themselves, and a key that was stolen is replaced on its host",
-	"POST /api/v1/users/{name}/password":      "`pollux user password`",
-	"POST /api/v1/users/{name}/codes":         "`pollux user codes`",
-	"POST /api/v1/users/{name}/logout":        "`pollux user logout`",
 }
 
 func doneTo(guest, operation string, fields url.Values) (g struct {

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"net/url"
 
@@ -16,6 +17,8 @@ type form struct {
 	page string
 	// handle runs the operation. It returns either a page to redirect to, or a view to show.
 	handle func(v *pageRequest, fields url.Values) (next string, answer *view, err error)
+	// inline describes a form that is part of a larger page. Other forms show themselves again after an error.
+	inline *inlineForm
 }
 
 // maxForm limits a form's body, in bytes.
@@ -34,7 +37,10 @@ func (w *Web) submit(rw http.ResponseWriter, r *http.Request, f form) {
 		v.header = rw.Header()
 	}
 	if err == nil {
-		next, answer, err = f.handle(v, r.PostForm)
+		next, answer, err = f.handle(v, maps.Clone(r.PostForm))
+		if again := f.inline.again(r, err); again != nil {
+			answer, err = again, nil
+		}
 	}
 	if err != nil {
 		w.fail(rw, r, err)
@@ -51,43 +57,41 @@ func (w *Web) submit(rw http.ResponseWriter, r *http.Request, f form) {
 // forms returns all form routes.
 func forms() []form {
 	return []form{
-		{path: "/alarms/{id}/acknowledge", handle: acknowledgeAlarm},
-		{path: "/alarms/{id}/release", handle: unacknowledgeAlarm},
-		{path: "/incidents/{id}/acknowledge", handle: acknowledgeIncident},
-		{path: "/hosts/{name}/maintenance", handle: submitMaintenance},
+		{path: "/alarms/{id}/acknowledge", handle: acknowledgeAlarm, inline: button("Acknowledge", "/alarms")},
+		{path: "/alarms/{id}/release", handle: unacknowledgeAlarm, inline: button("Unacknowledge", "/alarms")},
+		{path: "/incidents/{id}/acknowledge", handle: acknowledgeIncident, inline: incidentForm},
+		{path: "/hosts/{name}/maintenance", handle: submitMaintenance, inline: maintenanceForm},
 		{path: "/hosts/{name}/window", page: "sheet", handle: submitWindow},
-		{path: "/hosts/{name}/window/cancel", handle: cancelWindow},
+		{path: "/hosts/{name}/window/cancel", handle: cancelWindow, inline: button("Cancel window", "/hosts/{name}")},
 		{path: "/receivers/{name}", page: "receiver", handle: submitReceiver},
 		{path: "/new-receiver/{kind}", page: "receiver", handle: submitNewReceiver},
-		{path: "/receivers/{name}/test", page: "tested", handle: testReceiver},
-		{path: "/receivers/{name}/remove", handle: removeReceiver},
-		{path: "/events/reviewed", handle: submitReview},
-		{path: "/several", page: "several", handle: submitBulk},
-		{path: "/tasks/{id}/stop", handle: stopTask},
+		{path: "/receivers/{name}/test", page: "tested", handle: testReceiver, inline: button("Send a test", "/receivers")},
+		{path: "/receivers/{name}/remove", handle: removeReceiver, inline: removeReceiverForm},
+		{path: "/events/reviewed", handle: submitReview, inline: reviewForm},
+		{path: "/several", page: "several", handle: submitBulk, inline: bulkForm},
+		{path: "/tasks/{id}/stop", handle: stopTask, inline: button("Stop task", "/tasks")},
 		{path: "/backup-policies/{name}/do/{action}", page: "operation", handle: policyActions.submit},
 		{path: "/holds/{name}/do/{action}", page: "operation", handle: holdActions.submit},
 		{path: "/images/{name}/import", page: "editor", handle: submitImageImport},
 		{path: "/images/{name}/do/{action}", page: "operation", handle: imageActions.submit},
-		{path: "/placement", handle: submitPlacement},
+		{path: "/placement", handle: submitPlacement, inline: placementForm},
 		{path: "/join", page: "joining", handle: submitJoin},
 		{path: "/restore", page: "sheet", handle: submitRestore},
-		{path: "/restore/{name}/cancel", handle: cancelRestore},
+		{path: "/restore/{name}/cancel", handle: cancelRestore, inline: button("Cancel the restore", "/guests")},
 		{path: "/create", page: "editor", handle: submitCreate},
 		{path: "/hosts/{name}/do/{action}", page: "operation", handle: memberActions.submit},
-		{path: "/guests/{name}/scan-backups", handle: submitScan},
+		{path: "/guests/{name}/scan-backups", handle: submitScan, inline: scanForm},
 		{path: "/guests/{name}/labels", page: "sheet", handle: submitLabels},
 		{path: "/guests/{name}/do/{action}", page: "operation", handle: guestActions.submit},
-		{path: "/account/password", page: "account", handle: changePassword},
+		{path: "/account/password", handle: changePassword, inline: passwordForm},
 		{path: "/account/codes/on", page: "codes", handle: switchCodesOn},
-		{path: "/account/codes/off", page: "account", handle: switchCodesOff},
-		{path: "/account/logout", page: "account", handle: endSession},
-		{path: "/users", page: "token", handle: addUser},
-		{path: "/users/{name}/renew", page: "token", handle: renewUser},
-		{path: "/users/{name}/remove", handle: removeUser},
-		{path: "/seals/accept", handle: acceptLog},
-		{path: "/encryption/enable", page: "operation", handle: submitKey(api.EnableEncryption)},
-		{path: "/encryption/rotate", page: "operation", handle: submitKey(api.RotateEncryptionKey)},
-		{path: "/encryption/keys", page: "operation", handle: submitKey(api.AddEncryptionKey)},
+		{path: "/account/codes/off", handle: switchCodesOff, inline: codesOffForm},
+		{path: "/account/logout", handle: endSession, inline: button("Log out", "/account")},
+		{path: "/users/{name}/do/{action}", page: "operation", handle: userActions.submit},
+		{path: "/seals/accept", handle: acceptLog, inline: acceptLogForm},
+		{path: "/encryption/enable", handle: submitKey(api.EnableEncryption), inline: keyForm("Enable encryption", savedInput)},
+		{path: "/encryption/rotate", handle: submitKey(api.RotateEncryptionKey), inline: keyForm("Rotate the key", savedInput)},
+		{path: "/encryption/keys", handle: submitKey(api.AddEncryptionKey), inline: keyForm("Add key")},
 		{path: "/sites/{name}/do/{action}", page: "operation", handle: siteActions.submit},
 		{path: "/guests/{name}/do/hardware", page: "editor", handle: submitHardware},
 	}

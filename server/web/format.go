@@ -194,6 +194,7 @@ func person(by string) string { return strings.TrimPrefix(by, "user:") }
 
 var templateFuncs = template.FuncMap{
 	"person":  person,
+	"qr":      qrCode,
 	"shelve":  groupOffers,
 	"label":   choiceLabel,
 	"name":    formatName,

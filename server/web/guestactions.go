@@ -201,7 +201,7 @@ func mediumIn(drive int) func(*console.Guest, *formValues) console.SetCDROMReque
 	return func(g *console.Guest, q *formValues) console.SetCDROMRequest {
 		medium, err := joinMedium(q.Get("image"), q.text("medium"), mediumOf(g, drive))
 		if err != nil {
-			q.reject("%s", err.Error())
+			q.reject("medium", "%s", err.Error())
 		}
 		return console.SetCDROMRequest{Medium: medium, Drive: drive}
 	}

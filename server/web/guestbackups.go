@@ -51,7 +51,7 @@ var (
 				return g.Backups.Plan.LockSeconds
 			}),
 			{Name: "full_every", Label: "Backups per chain", Help: "One full backup, then incremental backups", Must: true, Now: planValue(func(p *console.BackupPlan) any { return p.FullEvery })},
-			{Name: "overdue", Label: "Overdue after (minutes)", Must: true, Now: planValue(func(p *console.BackupPlan) any {
+			{Name: "overdue", Field: "overdue_after_seconds", Label: "Overdue after (minutes)", Must: true, Now: planValue(func(p *console.BackupPlan) any {
 				return strconv.FormatFloat(float64(p.OverdueAfterSeconds)/60, 'f', -1, 64)
 			})},
 			{Name: "check", Label: "Verify each backup", Choices: []string{notReadBack, readBack}, Now: planValue(func(p *console.BackupPlan) any {
@@ -91,7 +91,7 @@ func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 	whole := func(name string, unit float64) int {
 		n, err := parseNumber(q.Values, name, unit)
 		if err != nil || n < 1 || n != math.Trunc(n) { // the API takes 0 for the default
-			q.reject("%q is not a positive integer", q.Get(name))
+			q.reject(name, "%q is not a positive integer", q.Get(name))
 		}
 		return int(n)
 	}
@@ -123,7 +123,7 @@ func calendarOf(q *formValues) (c backupplan.Calendar) {
 func optionalCount(q *formValues, name string) int {
 	n, err := strconv.Atoi(cmp.Or(q.text(name), "0"))
 	if err != nil {
-		q.reject("%q is not an integer", q.Get(name))
+		q.reject(name, "%q is not an integer", q.Get(name))
 	}
 	return n
 }

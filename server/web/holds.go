@@ -67,7 +67,7 @@ func (v *pageRequest) holds(guest string) holdList {
 
 // lockField is the lock of a plan or schedule.
 func lockField(seconds func(*console.Guest) int64) guestField {
-	return guestField{Name: "lock_days", Label: "Lock (days in which no account can delete them)", Zero: "no lock", Now: func(g *console.Guest) string {
+	return guestField{Name: "lock_days", Field: "lock_seconds", Label: "Lock (days in which no account can delete them)", Zero: "no lock", Now: func(g *console.Guest) string {
 		return strconv.FormatFloat(float64(seconds(g))/(24*3600), 'f', -1, 64)
 	}}
 }

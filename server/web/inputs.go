@@ -5,13 +5,15 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/pollux-ha/pollux/console"
 )
 
 // input is a form field.
 type input struct {
 	Name, Label, Help string
 	// Kind is "" for one line of text, "area", "secret", "unseen" (a secret that is visible while it is typed),
-	// "check", "number" or "hidden".
+	// "masked" (a long secret, which is sent back after an error), "check", "number" or "hidden".
 	Kind    string
 	Value   string
 	Options []option // makes it a select
@@ -22,6 +24,7 @@ type input struct {
 	Hint    string // placeholder
 	Row     string // the title of its row
 	Locked  bool
+	Main    bool // a refusal that names no field is about this one
 }
 
 // with sets the value. A list that lacks it gains it, or the browser would silently send another.
@@ -119,7 +122,30 @@ func (f fieldErrors) put(id, text string) {
 // refused records an API error under the field that it names.
 func (f fieldErrors) refused(err error) {
 	e := asError(err)
-	f.put(e.Field, strings.ReplaceAll(strings.TrimPrefix(e.Message, "refused: "), "\n", "; "))
+	f.put(e.Field, refusal(e))
+}
+
+// refusal returns an error's message for a form.
+func refusal(e *console.Error) string {
+	return strings.ReplaceAll(strings.TrimPrefix(e.Message, "refused: "), "\n", "; ")
+}
+
+// blame returns the name of the input that an error is about, or "".
+func blame(e *console.Error, inputs []input) string {
+	for _, in := range inputs {
+		bad := e.Code == console.CodeInvalid && len(inputs) == 1 || in.Main && (e.Code == console.CodeInvalid || e.Code == console.CodeRefused)
+		if e.Field == "" && bad || e.Field != "" && (e.Field == in.Name || e.Field == in.Field) {
+			return in.Name
+		}
+	}
+	return ""
+}
+
+// wrongField returns an error about a form's field.
+func wrongField(name string, code console.Code, format string, a ...any) error {
+	e := console.Errorf(code, format, a...)
+	e.Field = name
+	return e
 }
 
 // assignTo moves the errors to their fields. The rest go to the sheet.

@@ -128,7 +128,9 @@ func (w *Web) send(rw http.ResponseWriter, v *pageRequest, p page, made *rendere
 		Title: made.title, Host: st.Host, Path: v.URL.RequestURI(), Main: template.HTML(made.main), Digest: digest(made.main),
 		Who: v.who, Live: !p.fixed, Bare: p.name == "wall", Members: w.members(),
 	}
-	f.Sections, f.Pages = navigation(v.URL.Path, v.who)
+	if !v.who.NeedsCodes { // every link would lead back here
+		f.Sections, f.Pages = navigation(v.URL.Path, v.who)
+	}
 	if p.name == "search" {
 		f.Asked = v.URL.Query().Get("q")
 	}

@@ -183,7 +183,7 @@ func postReceiver(v *pageRequest, kind alert.Kind, name string, q url.Values) (s
 func removeReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	name := v.PathValue("name")
 	if q.Get("name") != name {
-		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
+		return "", nil, wrongField("name", console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
 	}
 	return "/receivers", nil, v.run(api.RemoveReceiver.Request(name, console.RemoveReceiverRequest{}), nil)
 }

@@ -62,15 +62,15 @@ func (f *formValues) list(name string) []string { return split(f.Get(name)) }
 
 // number reads a field as a multiple of unit. An empty one is 0.
 func (f *formValues) number(name string, unit float64) float64 {
-	return f.parse(cmp.Or(f.Get(name), "0"), unit)
-}
-
-func (f *formValues) parse(text string, unit float64) float64 {
-	n, err := api.ParseNumber(text, unit)
+	if f.Get(name) == "" {
+		return 0
+	}
+	n, err := parseNumber(f.Values, name, unit)
 	f.err = cmp.Or(f.err, err)
 	return n
 }
 
-func (f *formValues) reject(format, text string) {
-	f.err = cmp.Or[error](f.err, console.Errorf(console.CodeInvalid, format, text))
+// reject reports that a field's value is wrong.
+func (f *formValues) reject(name, format string, a ...any) {
+	f.err = cmp.Or(f.err, wrongField(name, console.CodeInvalid, format, a...))
 }

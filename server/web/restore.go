@@ -78,7 +78,7 @@ func restoreBody(g *console.Guest, q *formValues) console.RestoreRequest {
 	}
 	var err error
 	if r.Backup, err = strconv.Atoi(q.text("backup")); q.text("backup") != "" && (err != nil || r.Backup < 1) {
-		q.reject("%q is not a positive integer", q.text("backup"))
+		q.reject("backup", "%q is not a positive integer", q.text("backup"))
 	}
 	return r
 }

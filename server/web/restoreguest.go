@@ -59,7 +59,8 @@ func submitRestore(v *pageRequest, q url.Values) (string, *view, error) {
 	case len(plan.GivenUp) > 0, errors.Is(err, &console.Error{Code: console.CodeNeedsConfirmation}):
 		return "", restoreForm(q, fieldErrors{"name": "Guest " + strconv.Quote(name) + " already exists. Restore it from its Backups tab."}), nil
 	case err != nil:
-		return "", restoreForm(q, fieldErrors{"": asError(err).Message}), nil
+		wrong.refused(err)
+		return "", restoreForm(q, wrong), nil
 	case !reviewed(q):
 		return "", reviewRestore(plan, q), nil
 	}

@@ -49,7 +49,9 @@ func (w *Web) archive(rw http.ResponseWriter, r *http.Request) {
 	if err != nil && out.begun {
 		panic(http.ErrAbortHandler) // the browser notices that the file is not complete
 	}
-	if err != nil {
+	if again := archiveForm.again(r, err); again != nil {
+		w.show(rw, r, page{name: again.form, fixed: true}, again)
+	} else if err != nil {
 		w.fail(rw, r, err)
 	}
 }

@@ -86,7 +86,7 @@ func failoverBody(_ console.Site, q *formValues) console.SiteTakeoverRequest {
 		if there, here, is := strings.Cut(pair, "="); is {
 			bridges[strings.TrimSpace(there)] = strings.TrimSpace(here)
 		} else if strings.TrimSpace(pair) != "" {
-			q.reject("Invalid mapping %q: use the format lan=br0. Nothing was changed.", pair)
+			q.reject("bridges", "Invalid mapping %q: use the format lan=br0. Nothing was changed.", pair)
 		}
 	}
 	return console.SiteTakeoverRequest{Bridges: bridges, Guests: q.list("guests"), AcceptOlder: q.list("accept_older"), Confirm: q.Get("name")}

@@ -1,21 +1,26 @@
 package web
 
 import (
-	"net/url"
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/server/api"
 )
 
 // account is a user prepared for display.
 type account struct {
 	console.User
-	Ended bool
-	Self  bool
+	Ended    bool
+	Self     bool
+	Sessions []console.UserSession
+	Policy   console.LoginPolicy
 }
+
+// HasPassword and HasCodes report how the user logs in.
+func (a account) HasPassword() bool { return slices.Contains(a.Logins, console.LoginPassword) }
+func (a account) HasCodes() bool    { return slices.Contains(a.Logins, console.LoginCode) }
 
 // Tokenless reports whether the user logs in only by other means than a token.
 func (a account) Tokenless() bool {
@@ -30,78 +35,84 @@ var roleDescriptions = []struct{ Role, Explanation string }{
 	{string(auth.Administrator), "has full access"},
 }
 
+// accounts returns the local users, and then those of a directory or single sign-on who have a session.
+func (v *pageRequest) accounts() (all []account, policy console.LoginPolicy, err error) {
+	users, err := cachedGet[[]console.User](v, "/users")
+	if err != nil {
+		return nil, policy, err
+	}
+	sessions, err := cachedGet[[]console.UserSession](v, "/sessions")
+	if err != nil {
+		return nil, policy, err
+	}
+	if policy, err = cachedGet[console.LoginPolicy](v, "/login-policy"); err != nil {
+		return nil, policy, err
+	}
+	for _, u := range users {
+		all = append(all, account{User: u, Ended: !u.Expires.IsZero() && u.Expires.Before(time.Now()), Self: u.Name == v.who.Name, Policy: policy})
+	}
+	for _, s := range slices.SortedFunc(slices.Values(sessions), func(a, b console.UserSession) int { return b.Begun.Compare(a.Begun) }) {
+		i := slices.IndexFunc(all, func(a account) bool { return a.Name == s.User })
+		if i < 0 {
+			i, all = len(all), append(all, account{Name: s.User, Logins: []string{s.Way}, Self: s.User == v.who.Name})
+		}
+		all[i].Sessions = append(all[i].Sessions, s)
+	}
+	return all, policy, nil
+}
+
+// LacksCodes reports whether the user has yet to enable the one-time codes that the cluster requires.
+func (a account) LacksCodes() bool { return a.Policy.RequireCodes && a.HasPassword() && !a.HasCodes() }
+
+// IsLocal reports whether the cluster stores the user. It does not know the role of any other.
+func (a account) IsLocal() bool { return a.Role != "" }
+
 func viewUsers(v *pageRequest) (*view, error) {
-	all, err := cachedGet[[]console.User](v, "/users")
+	all, policy, err := v.accounts()
 	if err != nil {
 		return nil, err
 	}
-	users, admins, soon := make([]account, len(all)), 0, 0
-	now := time.Now()
-	for i, u := range all {
-		users[i] = account{User: u, Ended: !u.Expires.IsZero() && u.Expires.Before(now), Self: u.Name == v.who.Name}
-		admins += b2i(u.Role == auth.Administrator && !users[i].Ended)
-		soon += b2i(users[i].Ended)
+	local, admins, expired := 0, 0, 0
+	for _, u := range all {
+		local, expired = local+b2i(u.IsLocal()), expired+b2i(u.Ended)
+		admins += b2i(u.Role == auth.Administrator && (!u.Ended || u.HasPassword()))
 	}
-	o := &view{Heading: count(len(users), "user", "users") + ", " + count(admins, "administrator", "administrators")}
-	if soon > 0 {
-		o.Lead = count(soon, "token has", "tokens have") + " expired."
+	o := &view{Heading: count(local, "user", "users") + ", " + count(admins, "administrator", "administrators")}
+	if expired > 0 {
+		o.Lead = count(expired, "token has", "tokens have") + " expired."
 	}
 	o.Body = struct {
-		Users []account
-		Roles []struct{ Role, Explanation string }
-	}{users, roleDescriptions}
+		Users  []account
+		Policy console.LoginPolicy
+		Roles  []struct{ Role, Explanation string }
+	}{all, policy, roleDescriptions}
 	return o, nil
 }
 
-// tokenView shows a new token, only once.
-func tokenView(u console.NewUser) *view {
-	return &view{Heading: "Token for " + u.Name, Lead: "The token is shown only once. Anyone who has it can act as " + u.Name + ", so share it securely.", Tone: toneWarning, Body: u}
+// findAccount returns the user in the request's path. The actions of the user list have none.
+func findAccount(v *pageRequest) (account, error) {
+	all, policy, err := v.accounts()
+	if err != nil || v.PathValue("name") == noUser {
+		return account{Policy: policy}, err
+	}
+	if i := slices.IndexFunc(all, func(a account) bool { return a.Name == v.PathValue("name") }); i >= 0 {
+		return all[i], nil
+	}
+	return account{}, &console.Error{Code: codeNoPage}
 }
 
-// addUser creates a user with a token.
-func addUser(v *pageRequest, q url.Values) (string, *view, error) {
-	body := console.AddUserRequest{Name: q.Get("name"), Role: auth.Role(q.Get("role"))}
-	if days := q.Get("days"); days != "" && days != "0" {
-		n, err := parseNumber(q, "days", 1)
-		if err != nil {
-			return "", nil, err
-		}
-		body.Expires = time.Now().Add(time.Duration(min(n, 36500) * 24 * float64(time.Hour))).UTC()
-	}
-	var u console.NewUser
-	if err := v.run(api.AddUser.Request("", body), &u); err != nil {
-		return "", nil, err
-	}
-	return "", tokenView(u), nil
-}
-
-// viewUser shows the page for renewing a user's token or removing the user.
 func viewUser(v *pageRequest) (*view, error) {
-	all, err := cachedGet[[]console.User](v, "/users")
-	if err != nil {
-		return nil, err
+	a, err := findAccount(v)
+	if err != nil || a.Name == "" {
+		return nil, cmp.Or[error](err, &console.Error{Code: codeNoPage})
 	}
-	name := v.PathValue("name")
-	i := slices.IndexFunc(all, func(u console.User) bool { return u.Name == name })
-	if i < 0 {
-		return nil, &console.Error{Code: codeNoPage}
+	o := &view{Heading: a.Name, Lead: "Your site's directory or single sign-on manages this user."}
+	if a.IsLocal() {
+		o.Lead = "Role: " + string(a.Role) + ". Logs in with: " + and(a.Logins) + "."
 	}
-	return &view{Heading: name, Lead: "Role: " + string(all[i].Role) + ".", Body: account{User: all[i], Self: name == v.who.Name}}, nil
-}
-
-func renewUser(v *pageRequest, _ url.Values) (string, *view, error) {
-	var u console.NewUser
-	err := v.run(api.RenewUser.Request(v.PathValue("name"), console.RenewUserRequest{}), &u)
-	if err != nil {
-		return "", nil, err
-	}
-	return "", tokenView(u), nil
-}
-
-func removeUser(v *pageRequest, q url.Values) (string, *view, error) {
-	name := v.PathValue("name")
-	if q.Get("name") != name {
-		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
-	}
-	return "/users", nil, v.run(api.RemoveUser.Request(name, console.RemoveUserRequest{}), nil)
+	o.Body = struct {
+		account
+		Do []offer
+	}{a, userActions.offered(a, v.who, false)}
+	return o, nil
 }

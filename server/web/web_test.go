@@ -150,7 +150,7 @@ func TestNamesStayText(t *testing.T) {
 		Set("/load", invented.M{"hosts": []invented.M{{"name": evil, "values": invented.M{"cpu_ratio": 1}}}, "guests": []invented.M{{"name": evil, "cores": 1, "hosts": []string{evil}}}}).
 		Set("/guests/"+url.PathEscape(evil)+"/series", invented.M{}).Set("/members/"+url.PathEscape(evil)+"/series", invented.M{}).
 		Set("/images", []invented.M{{"name": evil, "kind": "ova"}}).
-		Set("/users", []invented.M{{"name": evil, "role": evil}}).
+		Set("/users", []invented.M{{"name": evil, "role": evil}}).Set("/login-policy", invented.M{}).Set("/sessions", []invented.M{{"id": evil, "user": evil, "from": evil, "way": evil, "at": evil}}).
 		Set("/receivers", []invented.M{{"name": evil, "kind": "email", "to": []string{evil}, "server": evil, "user": evil, "zone": evil, "hours": []string{evil}, "by": evil, "failures": []invented.M{{"member": evil, "error": evil}}}}).
 		Set("/fence", invented.M{"devices": []invented.M{{"host": evil, "agent": evil}}, "kept_out": []invented.M{{"host": evil, "reason": evil}}}).
 		Set("/guests/"+url.PathEscape(evil), guest).

@@ -16,11 +16,11 @@ import (
 // refusing answers queries, and refuses all operations.
 type refusing struct{ *invented.Site }
 
-const refusal = "the cluster <b>says</b> no"
+const refusalText = "the cluster <b>says</b> no"
 
 func (s refusing) Ask(r *http.Request, method, path string, body, into any) error {
 	if method != http.MethodGet {
-		return console.Errorf(console.CodeRefused, "%s", refusal)
+		return console.Errorf(console.CodeRefused, "%s", refusalText)
 	}
 	return s.Site.Ask(r, method, path, body, into)
 }
@@ -39,12 +39,12 @@ func TestEveryFormReportsWhatIsWrong(t *testing.T) {
 			text := answer.Body.String()
 			if zip, err := gzip.NewReader(answer.Body); err == nil && g.post == "/support" && what != "nonsense" {
 				// A bundle needs no field, and lists refusals in its README.txt.
-				if files, err := io.ReadAll(zip); err != nil || len(fields) > 0 && !strings.Contains(string(files), "guest-data/ehr-db: "+refusal) {
+				if files, err := io.ReadAll(zip); err != nil || len(fields) > 0 && !strings.Contains(string(files), "guest-data/ehr-db: "+refusalText) {
 					t.Errorf("%s, %s: the bundle does not report what was refused: %v", operation, what, err)
 				}
 				continue
 			}
-			if answer.Code < 400 || answer.Code >= 500 || strings.Contains(text, "template") || strings.Contains(text, refusal) {
+			if answer.Code < 400 || answer.Code >= 500 || strings.Contains(text, "template") || strings.Contains(text, refusalText) {
 				t.Errorf("%s, %s: %d %.300s", operation, what, answer.Code, text)
 			}
 			if what == "as it should be" && !strings.Contains(text, "says") {

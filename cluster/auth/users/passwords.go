@@ -79,7 +79,7 @@ func (s *Users) AddWithPassword(ctx context.Context, name string, role auth.Role
 // CheckPassword returns an error if the user cannot be given this password.
 func (s *Users) CheckPassword(name, password string) error {
 	if err := passwd.CheckPassword(name, password); err != nil {
-		return errdefs.At("password", fmt.Errorf("%w: %w", errdefs.ErrRefused, err))
+		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	return s.node.CheckLevel(expiryLevel)
 }

@@ -278,10 +278,10 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	probeCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.Directory) }); err != nil {
-		return t, errdefs.Errorf("%s can't keep copies in %s: %w", set.From.Host, textfmt.Shell(set.From.Directory), err)
+		return t, errdefs.At("directory", errdefs.Errorf("%s can't keep copies in %s: %w", set.From.Host, textfmt.Shell(set.From.Directory), err))
 	}
 	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.ReuseBackups) }); err != nil {
-		return t, errdefs.Errorf("%s can't reuse the backups in %s: %w", set.From.Host, textfmt.Shell(set.From.ReuseBackups), err)
+		return t, errdefs.At("reuse_backups", errdefs.Errorf("%s can't reuse the backups in %s: %w", set.From.Host, textfmt.Shell(set.From.ReuseBackups), err))
 	}
 	return t, s.CheckIdle(t.Name)
 }
@@ -336,10 +336,10 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	}
 	c, err := parseCredential(token)
 	if err != nil {
-		return t, errdefs.Errorf("%w", err)
+		return t, errdefs.At("token", errdefs.Errorf("%w", err))
 	}
 	if c.cluster == s.deps.Identity.CAFingerprint() {
-		return t, errdefs.Errorf("the token is from this cluster: run this command at the site that runs the guests")
+		return t, errdefs.At("token", errdefs.Errorf("the token is from this cluster: run this command at the site that runs the guests"))
 	}
 	for _, guest := range set.To.Guests {
 		if old.To != nil && slices.Contains(old.To.Guests, guest) { // it may have been deleted since
@@ -347,10 +347,10 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 		}
 		a, err := s.deps.Node.Find(guest)
 		if err != nil {
-			return t, err
+			return t, errdefs.At("guests", err)
 		}
 		if err := s.deps.Backups.HasPlan(&a); err != nil {
-			return t, fmt.Errorf("%s: %w", guest, err)
+			return t, errdefs.At("guests", fmt.Errorf("%s: %w", guest, err))
 		}
 	}
 	t = site.Site{Settings: set, Since: time.Now().UTC(), Secret: c.text()}

@@ -12,5 +12,8 @@ func (s *Site) withAccount(now time.Time) *Site {
 			{"id": "s2", "user": "anna", "way": "password", "from": "10.20.7.31", "at": "b", "begun": now.Add(-9 * time.Hour), "ends": now.Add(3 * time.Hour)},
 			{"id": "s1", "user": "anna", "way": "password", "from": "10.20.7.14", "at": "a", "begun": now.Add(-time.Hour), "ends": now.Add(11 * time.Hour)},
 		},
+	}).Set("/login-policy", M{}).Set("/sessions", []M{
+		{"id": "s3", "user": "ben", "way": "password", "from": "10.20.7.31", "at": "b", "begun": now.Add(-2 * time.Hour), "ends": now.Add(10 * time.Hour)},
+		{"id": "s4", "user": "carla", "way": "directory", "from": "10.20.7.9", "at": "a", "begun": now.Add(-time.Hour), "ends": now.Add(11 * time.Hour)},
 	}).Set("/session/codes", M{"secret": secret, "uri": "otpauth://totp/Pollux%20ward:anna?secret=" + secret + "&issuer=Pollux%20ward"})
 }
