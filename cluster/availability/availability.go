@@ -23,6 +23,8 @@ type Coverage struct {
 	UnprotectedSeconds int64 `json:"unprotected_seconds"`        // it ran, but a failover would have failed
 	DownSeconds        int64 `json:"down_seconds"`               // it should have run, and did not
 	UnknownSeconds     int64 `json:"unknown_seconds"`            // no member observed it
+	// UptimePercent is the share of the observed time in which it ran, or nil if it was not observed.
+	UptimePercent *float64 `json:"uptime_percent,omitempty"`
 	// MaintenanceSeconds is the part of UnprotectedSeconds in which one of the guest's hosts was in maintenance.
 	MaintenanceSeconds int64 `json:"maintenance_seconds,omitempty"`
 	// DisputedSeconds is the part of UnprotectedSeconds and DownSeconds in which other members that could observe the

@@ -76,7 +76,18 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 	c.ProtectedSeconds, c.UnprotectedSeconds = roundSeconds(times[Protected]), roundSeconds(times[Unprotected])
 	c.MirroredSeconds = roundSeconds(times[Mirrored])
 	c.DownSeconds, c.UnknownSeconds = roundSeconds(times[Down]), roundSeconds(times[Unknown])
+	c.UptimePercent = c.Uptime()
 	return c
+}
+
+// Uptime returns the percentage of the observed time in which the guest ran, or nil if there is no such time. It is
+// rounded down to three decimals, so that 100 means all of the time.
+func (c Coverage) Uptime() *float64 {
+	up := c.ProtectedSeconds + c.MirroredSeconds + c.UnprotectedSeconds
+	if up+c.DownSeconds == 0 {
+		return nil
+	}
+	return new(float64(up*100_000/(up+c.DownSeconds)) / 1000)
 }
 
 func roundSeconds(seconds float64) int64 { return int64(math.Round(seconds)) }

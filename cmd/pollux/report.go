@@ -50,8 +50,8 @@ func (p *app) reportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report",
 		Short: "Show the monthly availability report",
-		Long: `Shows each guest's protected time, unprotected time and downtime, with the causes and the remaining budget of its
-objective (uptime SLA). Use -o html for a printable page.`,
+		Long: `Shows each guest's uptime, downtime, incidents and unprotected time, with the causes and the remaining budget of its
+objective (SLA). Use -o html for a printable page.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			now := time.Now()
@@ -93,7 +93,7 @@ objective (uptime SLA). Use -o html for a printable page.`,
 			case "html":
 				return r.HTML(out)
 			default:
-				return p.write(out, &r.Guests, r.Table)
+				return p.write(out, new(r.Rows()), r.Table)
 			}
 		},
 	}

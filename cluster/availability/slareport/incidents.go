@@ -17,7 +17,7 @@ type IncidentRow struct{ ID, When, Text, AcknowledgedBy string }
 func (r *Report) IncidentRows() (rows []IncidentRow) {
 	for _, i := range slices.Backward(r.Incidents) {
 		rows = append(rows, IncidentRow{
-			ID: i.ID, When: i.At.In(r.Month.Location()).Format("2006-01-02 15:04"),
+			ID: textfmt.Text(i.ID), When: i.At.In(r.Month.Location()).Format("2006-01-02 15:04"),
 			Text: textfmt.Text(i.Title + ". " + i.Impact + " " + i.Loss), AcknowledgedBy: textfmt.Text(cmp.Or(i.AcknowledgedBy(), "nobody yet")),
 		})
 	}

@@ -111,6 +111,8 @@ func (r *Report) Headline() string {
 		return fmt.Sprintf("Members disagree whether every guest was %s%s %s", r.level(), while, r.span(from, to))
 	case len(missed) > 0:
 		return fmt.Sprintf("%s missed the objective in %s: %s", textfmt.Count(len(missed), "guest"), month, listOrCount(missed))
+	case slices.ContainsFunc(all, func(c availability.Coverage) bool { return c.DownSeconds > 0 }):
+		return fmt.Sprintf("%d of %s spent time down or unprotected in %s, %s at most", lacking, textfmt.Count(len(all), "guest"), month, Time(longest))
 	case lacking > 0:
 		return fmt.Sprintf("%d of %s ran unprotected in %s, for %s at most", lacking, textfmt.Count(len(all), "guest"), month, Time(longest))
 	}
@@ -321,7 +323,11 @@ func Why(c availability.Cause) string {
 // Table writes the report for a terminal.
 func (r *Report) Table(w io.Writer) {
 	defer r.incidentTable(w)
-	fmt.Fprintf(w, "%s\n%s.\n", r.Title(), textfmt.Text(r.Headline()))
+	fmt.Fprintln(w, r.Title())
+	if summary := r.Summary(); summary != "" {
+		fmt.Fprintln(w, summary+".")
+	}
+	fmt.Fprintln(w, textfmt.Text(r.Headline())+".")
 	for _, x := range r.Remarks() {
 		fmt.Fprintln(w, textfmt.Text(x))
 	}
@@ -334,13 +340,13 @@ func (r *Report) Table(w io.Writer) {
 	mirrors := r.Mirrors()
 	row := func(cells ...string) {
 		if !mirrors {
-			cells = slices.Delete(cells, 3, 4)
+			cells = slices.Delete(cells, 6, 7)
 		}
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
-	row("GUEST", "SINCE", "PROTECTED", "MIRRORED", "UNPROTECTED", "DOWN", "NOT KNOWN", "OBJECTIVE", "LEFT")
+	row("GUEST", "UPTIME", "DOWN", "INCIDENTS", "SINCE", "PROTECTED", "MIRRORED", "UNPROTECTED", "NOT KNOWN", "OBJECTIVE", "LEFT")
 	for _, c := range all {
-		row(textfmt.Text(c.Guest), r.Since(c), Share(c), mirroredShare(c), Time(c.UnprotectedSeconds), Time(c.DownSeconds), Time(c.UnknownSeconds), Objective(c), Left(c))
+		row(textfmt.Text(c.Guest), Uptime(c), Time(c.DownSeconds), strconv.Itoa(r.IncidentsOf(c.Guest)), r.Since(c), Share(c), mirroredShare(c), Time(c.UnprotectedSeconds), Time(c.UnknownSeconds), Objective(c), Left(c))
 	}
 	t.Flush()
 	list := func(heading string, lines func(availability.Coverage) [][2]string) {
@@ -367,10 +373,17 @@ func (r *Report) Table(w io.Writer) {
 }
 
 // SeenColumns names the columns that Seen fills, which come last in each CSV file.
-var SeenColumns = []string{"since", "until", "disputed_seconds", "disputes", "mirrored_seconds"}
+var SeenColumns = []string{"since", "until", "disputed_seconds", "disputes", "mirrored_seconds", "uptime_percent", "incidents"}
 
 // Seen returns the values of SeenColumns.
-func Seen(c availability.Coverage) []string {
+func (r *Report) Seen(c availability.Coverage) []string {
+	row, uptime, incidents := r.Row(c), "", ""
+	if row.UptimePercent != nil {
+		uptime = strconv.FormatFloat(*row.UptimePercent, 'f', 3, 64)
+	}
+	if row.Incidents != nil {
+		incidents = strconv.Itoa(*row.Incidents)
+	}
 	clock := func(t time.Time) string {
 		if t.IsZero() {
 			return ""
@@ -381,7 +394,7 @@ func Seen(c availability.Coverage) []string {
 	for _, d := range c.Disputes {
 		who = append(who, fmt.Sprintf("%s (%s)", Who(d), Time(d.Seconds)))
 	}
-	return []string{clock(c.Since), clock(c.Until), strconv.FormatInt(c.DisputedSeconds, 10), strings.Join(who, "; "), strconv.FormatInt(c.MirroredSeconds, 10)}
+	return []string{clock(c.Since), clock(c.Until), strconv.FormatInt(c.DisputedSeconds, 10), strings.Join(who, "; "), strconv.FormatInt(c.MirroredSeconds, 10), uptime, incidents}
 }
 
 // CSV writes a line for each guest and cause, and one for each guest without any.
@@ -394,7 +407,7 @@ func (r *Report) CSV(w io.Writer) error {
 			most, left = number(c.MaxSeconds), number(c.LeftSeconds)
 		}
 		begin := []string{c.Guest, c.Month, number(c.ProtectedSeconds), number(c.UnprotectedSeconds), number(c.DownSeconds), number(c.UnknownSeconds), most, left}
-		end := Seen(c)
+		end := r.Seen(c)
 		if len(c.Causes) == 0 {
 			lines = append(lines, textfmt.CSV(slices.Concat(begin, []string{"", "", "", ""}, end)...))
 		}
@@ -410,7 +423,7 @@ func (r *Report) CSV(w io.Writer) error {
 var pageText string
 
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
-	"share": Share, "mirrored": mirroredShare, "time": Time, "objective": Objective, "left": Left, "why": Why, "who": Who,
+	"uptime": Uptime, "share": Share, "mirrored": mirroredShare, "time": Time, "objective": Objective, "left": Left, "why": Why, "who": Who,
 }).Parse(pageText))
 
 // HTML writes the report as a self-contained page.

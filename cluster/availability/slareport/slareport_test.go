@@ -2,11 +2,14 @@ package slareport
 
 import (
 	"encoding/csv"
+	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/incident"
 )
 
 var now = time.Date(2026, 12, 22, 14, 30, 0, 0, time.UTC)
@@ -31,15 +34,16 @@ func TestTable(t *testing.T) {
 	var b strings.Builder
 	december(t).Table(&b)
 	want := `December 2026 until 2026-12-22 14:30 UTC
+Uptime 99.999 % in December 2026: 10s of downtime (1 guest), no incidents.
 1 guest missed the objective in December 2026: ehr.
 There is no data for ehr for 1m.
 According to w, but not to a and b, ehr ran unprotected for 10m.
 Where members disagree, the worse state counts.
 Not meant to run: first.
 
-GUEST  SINCE             PROTECTED  UNPROTECTED  DOWN  NOT KNOWN  OBJECTIVE  LEFT
-ehr    2026-12-11 00:11  99.814 %   30m50s       10s   1m         30m        missed by 1m
-pacs   2026-12-11 00:43  100.000 %  0s           0s    0s         -          -
+GUEST  UPTIME     DOWN  INCIDENTS  SINCE             PROTECTED  UNPROTECTED  NOT KNOWN  OBJECTIVE  LEFT
+ehr    99.999 %   10s   0          2026-12-11 00:11  99.814 %   30m50s       1m         30m        missed by 1m
+pacs   100.000 %  0s    0          2026-12-11 00:43  100.000 %  0s           0s         -          -
 
 Why:
 ehr  30m50s  =the <daemon> of b\nis "silent"
@@ -90,7 +94,7 @@ func TestHeadlines(t *testing.T) {
 		{"the end of a month", "2026-11", time.UTC, []availability.Coverage{guest(at(11, 9, 0, 0), at(12, 1, 0, 0), 0, 0, 0, 0)}, "Every guest was protected from 00:00 on 9 November 2026 to the end of the month", true},
 		{"all were deleted", "", time.UTC, []availability.Coverage{guest(at(12, 1, 0, 0), at(12, 9, 0, 0), 0, 0, 0, 0)}, "Every guest was protected from the beginning of December 2026 to 00:00 on 9 December 2026", true},
 		{"a day without observations", "2026-11", time.UTC, []availability.Coverage{guest(at(11, 1, 0, 0), at(12, 1, 0, 0), 0, 0, 86400, 0)}, "Every guest was protected while it was monitored, throughout November 2026", false},
-		{"a start that failed", "", time.UTC, []availability.Coverage{always, guest(at(12, 9, 0, 0), now, 0, 3600, 0, 0)}, "1 of 2 guests ran unprotected in December 2026, for 1h at most", false},
+		{"a start that failed", "", time.UTC, []availability.Coverage{always, guest(at(12, 9, 0, 0), now, 0, 3600, 0, 0)}, "1 of 2 guests spent time down or unprotected in December 2026, 1h at most", false},
 		{"the objective is missed", "", time.UTC, []availability.Coverage{missed, always}, "1 guest missed the objective in December 2026: ehr", false},
 		{"according to one member", "", time.UTC, []availability.Coverage{doubtful, always}, "Members disagree whether every guest was protected since the beginning of December 2026", false},
 		{"according to one member, and another guest in truth", "", time.UTC, []availability.Coverage{doubtful, missed}, "2 guests missed the objective in December 2026: ehr and ehr", false},
@@ -152,5 +156,30 @@ func TestAGuestThatIsBeingStarted(t *testing.T) {
 	}
 	if got := r.Headline() + ": " + strings.Join(r.Remarks(), " "); got != "No guest has run yet in December 2026: Starting: ehr2. Not meant to run: nodisk." {
 		t.Error(got)
+	}
+}
+
+func TestUptimeAndIncidentsAreInEveryFormat(t *testing.T) {
+	r := december(t)
+	r.Incidents = []incident.Incident{{Effects: []incident.Effect{{Guest: "ehr"}, {Guest: "ehr"}}}}
+	var table, page strings.Builder
+	rows, err := json.Marshal(r.Rows())
+	if err = errors.Join(err, r.CSV(&table), r.HTML(&page)); err != nil {
+		t.Fatal(err)
+	}
+	for got, all := range map[string][]string{
+		table.String(): {",uptime_percent,incidents\n", ",99.999,1\n", ",100.000,0\n", ",,0\n"},
+		page.String():  {"Uptime 99.999 % in December 2026: 10s of downtime (1 guest), 1 incident."},
+		string(rows):   {`"uptime_percent":99.999,`, `"incidents":1}`, `"incidents":0}`},
+	} {
+		for _, want := range all {
+			if !strings.Contains(got, want) {
+				t.Errorf("no %q in %s", want, got)
+			}
+		}
+	}
+	r.IncidentWarnings = []string{"b is not responding"}
+	if r.Rows()[0].Incidents != nil || !strings.HasSuffix(r.Summary(), "at least 1 incident") {
+		t.Errorf("an incomplete count is given as a fact: %s", r.Summary())
 	}
 }
