@@ -168,6 +168,7 @@ var TestReceiver = declare(Declaration{
 		if err := c.overview.Notifier().Test(c.ctx, e); err != nil {
 			_, out.Arrived = deliver.Missed(err)
 			out.Error = err.Error()
+			attemptOf(c.r).partialErr = console.Errorf(console.CodeFailed, "%v", err)
 		}
 		return nil
 	}, err

@@ -199,7 +199,7 @@ func (d *Notifier) Remove(ctx context.Context, name, operator string) error {
 	return nil
 }
 
-// Test sends a test message from this member.
+// Test sends a test message from this member. Its result raises or clears the alarm about the receiver.
 func (d *Notifier) Test(ctx context.Context, e Entry) error {
 	err := d.Send(ctx, e.Receiver, d.letter(alertpolicy.Message{}, true))
 	since, _ := e.Record.Failing()
@@ -207,6 +207,13 @@ func (d *Notifier) Test(ctx context.Context, e Entry) error {
 		// Make the other members retry at once, and clear the alarm.
 		if err := d.DocumentStore.Post(ctx, d.DocumentStore.Document(recordKind, e.Name), e.Record.Recovered(time.Now().Unix()), ""); err != nil {
 			d.Log.Info("share that a receiver can be reached", zap.String("receiver", e.Name), zap.Error(err))
+		}
+	}
+	if err != nil && !deliver.IsPartly(err) && ctx.Err() == nil && e.Kind != alert.Collector { // a collector's own deliveries show its state
+		doc := d.DocumentStore.Document(recordKind, e.Name)
+		r := readRecord(doc, e.version)
+		if err := d.DocumentStore.Post(ctx, doc, r.Failed(d.Member, max(time.Now().Unix(), r.At+1), err.Error()), ""); err != nil {
+			d.Log.Info("share that a receiver can't be reached", zap.String("receiver", e.Name), zap.Error(err))
 		}
 	}
 	return err

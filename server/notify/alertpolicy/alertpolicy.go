@@ -81,6 +81,7 @@ type Watch struct {
 	begun     time.Time
 	observed  map[uint32]*observation
 	incidents map[uint32]watchedIncident
+	silent    map[string]bool // members that do not respond
 }
 
 // Observe records all alarms that are active at a time.
@@ -89,7 +90,11 @@ func (w *Watch) Observe(at time.Time, all []alarms.Alarm) {
 		w.begun, w.observed = at, map[uint32]*observation{}
 	}
 	active := make(map[uint32]bool, len(all))
+	w.silent = map[string]bool{}
 	for _, a := range all {
+		if a.Code == alarms.VoterSilent || a.Code == alarms.StandbySilent {
+			w.silent[a.Host] = true
+		}
 		k := key(a.ID)
 		active[k] = true
 		s := w.observed[k]
@@ -111,7 +116,7 @@ func (w *Watch) Observe(at time.Time, all []alarms.Alarm) {
 	for k, s := range w.observed {
 		switch {
 		case active[k]:
-		case s.cleared.IsZero():
+		case s.cleared.IsZero(), w.isUnknown(s.alarm):
 			s.cleared = at
 		case at.Sub(s.cleared) >= flapWindow:
 			delete(w.observed, k)
@@ -119,11 +124,21 @@ func (w *Watch) Observe(at time.Time, all []alarms.Alarm) {
 	}
 }
 
+// knownWithoutHost are the alarms about a member whose end the others can see while it is silent.
+var knownWithoutHost = []string{
+	alarms.VoterSilent, alarms.StandbySilent, alarms.HostShuttingDown, alarms.HostQuarantined, alarms.HostInMaintenance, alarms.MaintenanceLate, alarms.FenceFailed, alarms.FenceSilent,
+}
+
+// isUnknown reports whether an alarm is absent only because the member that reported it is silent.
+func (w *Watch) isUnknown(a alarms.Alarm) bool {
+	return a.Guest == "" && w.silent[a.Host] && !slices.Contains(knownWithoutHost, a.Code)
+}
+
 // isOver reports whether an alarm that was sent has been absent for its clearing delay.
-func (w *Watch) isOver(k uint32, at time.Time) bool {
+func (w *Watch) isOver(k uint32, sent alarms.Alarm, at time.Time) bool {
 	s := w.observed[k]
 	if s == nil {
-		return at.Sub(w.begun) >= clearDelay
+		return at.Sub(w.begun) >= clearDelay && !w.isUnknown(sent)
 	}
 	return !s.cleared.IsZero() && at.Sub(s.cleared) >= min(clearDelay<<min(s.flaps-1, 10), maxClearDelay)
 }
@@ -140,7 +155,7 @@ func (w *Watch) Decide(at time.Time, sub Subscription, r Record) (Message, Recor
 	gap := time.Duration(r.Gap) * time.Second
 	urgent := due || slices.ContainsFunc(m.New, isUrgent)
 	for k, a := range r.sent { // the end of a critical alarm is urgent too
-		urgent = urgent || a.Severity == alarms.Critical && w.isOver(k, at)
+		urgent = urgent || a.Severity == alarms.Critical && w.isOver(k, a, at)
 	}
 	if urgent {
 		gap = min(gap, maxUrgentGap)
@@ -150,7 +165,7 @@ func (w *Watch) Decide(at time.Time, sub Subscription, r Record) (Message, Recor
 	}
 	var keyOnly []uint32
 	for k, a := range r.sent {
-		if !w.isOver(k, at) {
+		if !w.isOver(k, a, at) {
 			continue
 		}
 		if s := w.observed[k]; s != nil {
