@@ -3,9 +3,12 @@ package guests
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // planMove asks each host of a stopped guest whether it can move its copy of a disk.
@@ -39,7 +42,7 @@ func (r *Restores) planMove(ctx context.Context, o diskjobs.Request) (p Plan, er
 	case p.Host == "":
 		return p, refuse(errors.New("none of the guest's hosts is responding"))
 	case p.Needs == nil && a.Spec.Disks[o.Disk].StorageName() == o.Storage:
-		p.Notes = []string{"nothing has to be copied"}
+		return p, errdefs.At("storage", refuse(errors.New(strings.Join(append([]string{fmt.Sprintf("disk %d is already on storage %s", o.Disk, o.Storage)}, p.Warnings...), "; "))))
 	case p.Needs != nil:
 		p.Notes = []string{"existing snapshots stay on the old storage"}
 	}

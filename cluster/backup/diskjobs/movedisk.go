@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -71,9 +72,10 @@ func (d *Manager) checkMove(o Request) (f Found, err error) {
 // moveDisk runs the job that coordinates a disk move.
 func (d *Manager) moveDisk(ctx context.Context, j *job) error {
 	j.step(fmt.Sprintf("copying disk %d to storage %s", j.Disk, j.Storage))
+	var a raftstate.Assignment
 	err := d.awaitMoves(ctx, j, func(s hostinfo.DiskJob) bool { return s.Final || s.Done })
 	if err == nil {
-		_, err = d.movable(j.Request)
+		a, err = d.movable(j.Request)
 	}
 	if err == nil {
 		err = j.commit(ctx)
@@ -90,6 +92,11 @@ func (d *Manager) moveDisk(ctx context.Context, j *job) error {
 	j.step("deleting the old files")
 	if err := d.awaitMoves(ctx, j, func(s hostinfo.DiskJob) bool { return s.Done }); err != nil {
 		return fmt.Errorf("%w; the disk is intact: run the command again to finish the move", err)
+	}
+	for _, host := range a.Spec.Hosts {
+		if !slices.Contains(j.MoveHosts, host) {
+			return fmt.Errorf("the disk was moved on %s, but not on %s, which was down: run the command again when it is back", strings.Join(j.MoveHosts, " and "), host)
+		}
 	}
 	return nil
 }
