@@ -67,7 +67,7 @@ func fields(object []byte) iter.Seq2[[]byte, []byte] {
 
 // admits reports whether the query can select events with this outline.
 func (q *Query) admits(o outline) bool {
-	if q.Guest != "" && o.Guest != q.Guest || q.Actor != "" && o.Actor != q.Actor || len(q.Kinds) > 0 && !slices.Contains(q.Kinds, Kind(o.Kind)) {
+	if q.Guest != "" && o.Guest != q.Guest || !q.selectsActor(o.Actor) || len(q.Kinds) > 0 && !slices.Contains(q.Kinds, Kind(o.Kind)) {
 		return false
 	}
 	if q.MayKeep == nil {

@@ -134,7 +134,7 @@ func (m *memberParser) text(head string) []byte {
 
 // matches reports whether the filter selects the event of g.
 func (f *Filter) matches(g *rawEvent) bool {
-	if f.Guest != "" && string(g.guest) != f.Guest || f.Actor != "" && string(g.actor) != f.Actor || !f.inTime(g.time) {
+	if f.Guest != "" && string(g.guest) != f.Guest || f.Actor != "" && !f.selectsActor(string(g.actor)) || !f.inTime(g.time) {
 		return false
 	}
 	for _, k := range f.Kinds {

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -109,7 +110,11 @@ type Filter struct {
 	Kinds []Kind    // events of these kinds; empty means all
 	Since time.Time // at or after this time
 	Until time.Time // before this time; zero means no bound
-	Actor string    // events of this actor
+	Actor string    // events of this actor; an API user's name needs no prefix
+}
+
+func (f *Filter) selectsActor(actor string) bool {
+	return f.Actor == "" || actor == f.Actor || strings.TrimPrefix(actor, "user:") == f.Actor
 }
 
 // Match reports whether the filter selects e.

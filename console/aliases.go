@@ -47,6 +47,7 @@ type (
 	GuestFileInfo     = hostinfo.GuestFile
 	GuestFileType     = hostinfo.FileType
 	GuestStorage      = hostinfo.GuestStorage
+	Leftover          = hostinfo.Leftover
 	PortTest          = hostinfo.PortTest
 	HostClock         = hostinfo.Clock
 	HostEncryptionKey = hostinfo.EncryptionKey
@@ -92,6 +93,7 @@ type (
 	ImageKind     = images.Kind
 	ImportOptions = images.ImportOptions
 	ImportPlan    = images.ImportPlan
+	SourceDisk    = images.SourceDisk
 
 	IncidentCause        = incident.Cause
 	IncidentEffect       = incident.Effect

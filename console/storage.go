@@ -83,3 +83,16 @@ func (c *Client) PurgeStorage(ctx context.Context, host string, r PurgeStorageRe
 func (c *Client) ForgetStorage(ctx context.Context, host string, r ForgetStorageRequest) (*StorageChange, error) {
 	return call[StorageChange](ctx, c, http.MethodPost, "/members/"+url.PathEscape(host)+"/forget-storage", r)
 }
+
+// PurgeDeletedRequest deletes what a deleted guest has left on a host: POST /api/v1/members/{name}/purge-deleted.
+type PurgeDeletedRequest struct {
+	Guest    string `json:"guest"`
+	Confirm  string `json:"confirm,omitempty"` // the host's name
+	Operator string `json:"operator,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// PurgeDeleted deletes the disks and snapshots that deleted guests of one name have left on a host.
+func (c *Client) PurgeDeleted(ctx context.Context, host string, r PurgeDeletedRequest) (*StorageChange, error) {
+	return call[StorageChange](ctx, c, http.MethodPost, "/members/"+url.PathEscape(host)+"/purge-deleted", r)
+}

@@ -95,3 +95,40 @@ func TestAnAdministratorRemains(t *testing.T) {
 	_, err = a.client.RemoveUser(t.Context(), name, console.RemoveUserRequest{})
 	succeeds(t, err)
 }
+
+func TestRequiredCodesLimitSessions(t *testing.T) {
+	t.Parallel()
+	a, _ := pairWithAPI(t)
+	ctx, ask := t.Context(), a.browser()
+	admin, wall := a.addUser("script", auth.Administrator), a.addUser("wall", auth.Viewer)
+	succeeds(t, second(a.client.AddUser(ctx, console.AddUserRequest{Name: "ada", Role: auth.Administrator, Password: consolePassword})))
+	var ada, script, kiosk console.LoggedIn
+	ask("POST", "/session", "", console.LoginRequest{Name: "ada", Password: consolePassword}, &ada)
+	ask("POST", "/session", "", console.LoginRequest{Token: admin}, &script)
+	ask("POST", "/session", "", console.LoginRequest{Token: wall}, &kiosk)
+	on, off := console.SetLoginPolicyRequest{RequireCodes: new(true)}, console.SetLoginPolicyRequest{RequireCodes: new(false)}
+	expect := func(what string, status int, allowed bool) {
+		t.Helper()
+		if (status == http.StatusOK) != allowed {
+			t.Errorf("%s: status %d", what, status)
+		}
+	}
+	expect("locking oneself out", ask("POST", "/login-policy", admin, on, nil), false)
+	succeeds(t, second(a.client.SetLoginPolicy(ctx, on)))
+	expect("a query without codes", ask("GET", "/status", ada.Token, nil, nil), false)
+	expect("a handover without codes", ask("GET", "/session/handover", ada.Token, nil, nil), false)
+	expect("waiving them without codes", ask("POST", "/login-policy", ada.Token, off, nil), false)
+	expect("asking for a secret", ask("POST", "/session/codes", ada.Token, console.OwnCodesRequest{}, nil), true)
+	expect("an earlier session by token", ask("GET", "/status", script.Token, nil, nil), false)
+	expect("a login by token", ask("POST", "/session", "", console.LoginRequest{Token: admin}, nil), false)
+	expect("waiving them by token", ask("POST", "/login-policy", admin, off, nil), false)
+	expect("the API by token", ask("GET", "/status", admin, nil, nil), true)
+	expect("a wall display", ask("GET", "/status", kiosk.Token, nil, nil), true)
+
+	succeeds(t, second(a.client.SetLoginPolicy(ctx, off)))
+	for _, role := range []auth.Role{auth.Administrator, auth.Viewer} {
+		succeeds(t, second(a.client.SetRole(ctx, "wall", console.SetRoleRequest{Role: role})))
+		expect("a session from before a change of role", ask("GET", "/status", kiosk.Token, nil, nil), false)
+		expect("the token with its new role", ask("GET", "/users", wall, nil, nil), role == auth.Administrator)
+	}
+}

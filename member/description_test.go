@@ -200,6 +200,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		{"POST" + v1 + "/users/{name}/codes", "otto", `{}`},
 		{"POST" + v1 + "/users/{name}/role", "otto", `{"role":"auditor"}`},
 		{"POST" + v1 + "/login-policy", "", `{"require_codes":false}`},
+
 		{"DELETE" + v1 + "/users/{name}", "otto", `{}`},
 		{"POST" + g + "/support", "g", `{}`},
 		{"POST" + v1 + "/seals/archive", "", `{"for":"a visit"}`},

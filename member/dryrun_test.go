@@ -216,6 +216,7 @@ func (d *dryRuns) access(a *machine, dir string) {
 	d.refuses("/users/{name}/role", "otto", `"role":"king"`)
 	d.accepts("/login-policy", "", `"require_codes":false`)
 	d.refuses("/login-policy", "", "")
+	d.refuses("/members/{name}/purge-deleted", "a", `"guest":"nobody","confirm":"a"`)
 	d.refuses("/users/{name}/password", "otto", `"password":"short"`)
 	d.refuses("/users/{name}/logout", "otto", `"session":"none"`)
 	d.once("DELETE /users/{name}", "otto", "")

@@ -139,6 +139,7 @@ func TestImagesInABrowser(t *testing.T) {
 	p.fill("#net-0", "lan", "#net-1", "lan", "#vlan-1", "30")
 	p.press("Review")
 	p.waitForText("lan, VLAN 30, 00:50:56:00:00:02")
+	p.waitForText("(pacs.img), with about 2.0 MiB of data")
 	p.screenshot("import-review")
 	p.press("Import")
 	p.waitForText("from the image pacs.ova")

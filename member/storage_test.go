@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/storage/volume"
@@ -78,6 +80,7 @@ func TestADiskMovesToNamedStorage(t *testing.T) {
 	requireError(t, "into the reserve", second(move(0, "bulk")), console.CodeRefused, "reserved for guests")
 	os.Remove(bulkB + "/filler")
 	w.does(move(0, "bulk"))
+	requireError(t, "to where it is", second(move(0, "bulk")), console.CodeRefused, "already on storage bulk")
 	for _, m := range []*machine{a, b} {
 		m.diskHolds("g", "on "+m.cfg.Name)
 		m.wantVolumes(volume.Guests, 1)
@@ -102,4 +105,20 @@ func TestADiskMovesToNamedStorage(t *testing.T) {
 	a.wantVolumes(volume.Deleted, 1)
 	a.wantVolumes("*", 1)
 	b.wantVolumes("*", 0)
+	w.seesStorage("what it left is listed", "a", "bulk", func(s console.Storage) bool { return s.DeletedBytes > 0 && s.Deleted[0].Guest == "same" })
+	requireError(t, "an existing guest", second(c.PurgeDeleted(ctx, "a", console.PurgeDeletedRequest{Guest: "g", Confirm: "a"})), console.CodeRefused, "no files of a deleted guest")
+	succeeds(t, second(c.PurgeDeleted(ctx, "a", console.PurgeDeletedRequest{Guest: "same", Confirm: "a"})))
+	a.wantVolumes("*", 0)
+	if alarm := w.alarm(alarms.DiskMisplaced, "a"); alarm != nil {
+		t.Errorf("after its moves: %s", alarm.Text)
+	}
+
+	b.stop()
+	w.knows("b", "is down", func(m console.Member) bool { return m.State != "alive" })
+	begun, err := move(0, "bulk")
+	succeeds(t, err)
+	if why := w.ends(begun.ID); !strings.Contains(why, "not on b") {
+		t.Errorf("a move without one of the hosts ended with %q", why)
+	}
+	w.task("move disk", tasks.Failed)
 }

@@ -170,7 +170,7 @@ func (r *Registry) SetHardware(ctx context.Context, guest string, h raftstate.Ha
 	if err != nil {
 		return nil, err
 	}
-	detail := map[string]any{"hardware": hardwareDetail(with.Spec, h), "before": hardwareDetail(was.Spec, h)}
+	detail := map[string]any{"hardware": hardwareDetail(with.Next(), h), "before": hardwareDetail(was.Next(), h)}
 	if !with.Waiting.IsZero() || !was.Waiting.IsZero() {
 		detail["waiting"] = with.Waiting
 	}

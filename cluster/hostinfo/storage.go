@@ -32,9 +32,21 @@ type Storage struct {
 	Guests []GuestStorage `json:"guests,omitempty"`
 	// Unowned volumes are part of OtherBytes.
 	Unowned UnownedVolumes `json:"unowned,omitzero"`
+	// JournalBytes, of the replicas' journals, and DeletedBytes are part of OtherBytes too.
+	JournalBytes uint64 `json:"journal_bytes,omitempty"`
+	DeletedBytes uint64 `json:"deleted_bytes,omitempty"`
+	// Deleted are the largest of what deleted guests have left here.
+	Deleted []Leftover `json:"deleted,omitempty"`
 }
 
-// MaxListedVolumes limits UnownedVolumes.Volumes.
+// Leftover is the disks or the snapshots of a deleted guest, in one folder of a host's deleted/.
+type Leftover struct {
+	Guest  string `json:"guest"`
+	Folder string `json:"folder"`
+	Bytes  uint64 `json:"bytes"` // allocated
+}
+
+// MaxListedVolumes limits UnownedVolumes.Volumes and Storage.Deleted.
 const MaxListedVolumes = 200
 
 // UnownedVolumes are files on named storage that no guest or snapshot refers to.

@@ -32,6 +32,8 @@ const ImportCommand = "import-image"
 
 // ImportJob is the standard input of ImportCommand.
 type ImportJob struct {
+	// FreeBytes is the least space that a storage has for the disks. A larger disk is searched for blocks of zeros.
+	FreeBytes  uint64
 	Options    ImportOptions     `json:"options"`
 	Kind       Kind              `json:"kind"`
 	File       string            `json:"file"`
@@ -67,11 +69,21 @@ type ImportPlan struct {
 	FirstDisk string `json:"first_disk,omitempty"`
 	// SourceNetworks has the network of each NIC of the source VM.
 	SourceNetworks []string `json:"source_networks"`
+	// SourceDisks describes the disks of Spec that come from the image.
+	SourceDisks []SourceDisk `json:"source_disks,omitempty"`
 	// Verdict states whether the guest should boot, and Actions what the user must do.
 	Verdict string   `json:"verdict,omitempty"`
 	Actions []string `json:"actions,omitempty"`
 	// Changes lists what else differs from the source VM.
 	Changes []string `json:"changes"`
+}
+
+// SourceDisk is a disk of the source VM.
+type SourceDisk struct {
+	Name string `json:"name"`
+	File string `json:"file,omitempty"` // within an OVA
+	// DataBytes is what the conversion writes. For a compressed disk it is a lower bound, and 0 if it is not known.
+	DataBytes uint64 `json:"data_bytes,omitempty"`
 }
 
 // NewSince describes what the conversion has found beyond the reviewed plan, or returns "".

@@ -155,6 +155,7 @@ var examples = map[string][]string{
 	"image delete":          {"pollux image delete debian-12.iso"},
 	"storage":               {"pollux storage", "pollux storage --guests", "pollux storage --unowned"},
 	"storage purge":         {"pollux storage purge b bulk --dry-run", "pollux storage purge b bulk"},
+	"storage purge-deleted": {"pollux storage purge-deleted a old-ehr"},
 	"storage forget":        {"pollux storage forget b bulk"},
 	"guest move-disk":       {"pollux guest move-disk pacs 1 bulk"},
 	"image list":            {"pollux image list"},

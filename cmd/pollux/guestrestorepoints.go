@@ -67,7 +67,11 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 		if p.Encrypted {
 			kind += "+encrypted"
 		}
-		rows = append(rows, []string{p.ID, when(p.Time), kind, string(p.Status), p.GuestState, bytesText(uint64(p.Bytes)), when(p.Verified), p.Location()})
+		verified := when(p.Verified)
+		if !p.Verified.IsZero() && p.Verified.Before(p.Time) {
+			verified += " (its base)"
+		}
+		rows = append(rows, []string{p.ID, when(p.Time), kind, string(p.Status), p.GuestState, bytesText(uint64(p.Bytes)), verified, p.Location()})
 	}
 	if slices.ContainsFunc(points, func(p console.RestorePoint) bool { return p.Retention != nil }) {
 		rows[0] = append(rows[0], "RETENTION")

@@ -100,6 +100,17 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 		return nil, err
 	}
 	plan.Spec, plan.Verdict, plan.FirstDisk = m.spec, m.verdict(), m.images[0].name
+	for _, from := range m.images {
+		disk := images.SourceDisk{Name: from.name, File: from.member}
+		if from.source != "" && !job.Describe && job.Target == "" {
+			bytes, err := diskimage.DataBytes(ctx, from.source, diskimage.Options{Format: from.format, Member: from.member}, int64(job.FreeBytes))
+			if err != nil {
+				return nil, fmt.Errorf("read %s: %w", from.name, err)
+			}
+			disk.DataBytes = uint64(bytes)
+		}
+		plan.SourceDisks = append(plan.SourceDisks, disk)
+	}
 	actions, changes := splitNotes(m.notes())
 	for _, l := range actions {
 		plan.Actions = append(plan.Actions, l.What+": "+l.Why)

@@ -15,7 +15,7 @@ import (
 )
 
 func (p *app) storageCommand() *cobra.Command {
-	var byGuest, unowned bool
+	var byGuest, unowned, deleted bool
 	cmd := &cobra.Command{
 		Use: "storage", Short: "List each host's storage, and what uses it", ValidArgs: []string{"list"},
 		Args: cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
@@ -29,6 +29,8 @@ unowned volumes can be up to an hour old.`,
 				show = showStorageByGuest
 			} else if unowned {
 				show = showUnowned
+			} else if deleted {
+				show = showDeleted
 			}
 			for _, s := range all {
 				warn(cmd, s.Warnings())
@@ -38,8 +40,9 @@ unowned volumes can be up to an hour old.`,
 	}
 	cmd.Flags().BoolVar(&byGuest, "guests", false, "list the guests on each storage, largest first")
 	cmd.Flags().BoolVar(&unowned, "unowned", false, "list the volumes that no guest or snapshot owns, largest first")
-	cmd.MarkFlagsMutuallyExclusive("guests", "unowned")
-	cmd.AddCommand(p.storagePurgeCommand(), p.storageForgetCommand())
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "list what deleted guests have left, largest first")
+	cmd.MarkFlagsMutuallyExclusive("guests", "unowned", "deleted")
+	cmd.AddCommand(p.storagePurgeCommand(), p.storagePurgeDeletedCommand(), p.storageForgetCommand())
 	return p.withOutput(cmd)
 }
 

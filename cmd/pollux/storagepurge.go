@@ -107,3 +107,42 @@ func affected(c *console.StorageChange) string {
 	}
 	return ", with disk copies or snapshots of " + textfmt.Text(strings.Join(c.Guests, ", "))
 }
+
+func showDeleted(w io.Writer, all console.StorageList) {
+	rows := [][]string{{"HOST", "STORAGE", "GUEST", "SIZE", "FOLDER"}}
+	for _, s := range all {
+		for _, l := range s.Deleted {
+			rows = append(rows, []string{s.Host, s.Name, l.Guest, bytesText(l.Bytes), l.Folder})
+		}
+	}
+	if len(rows) == 1 {
+		fmt.Fprintln(w, "no files of deleted guests")
+		return
+	}
+	table(w, rows)
+}
+
+func (p *app) storagePurgeDeletedCommand() *cobra.Command {
+	var yes bool
+	cmd := withDryRun(&cobra.Command{
+		Use: "purge-deleted HOST GUEST", Short: "Delete the disks and snapshots of a deleted guest", Args: cobra.ExactArgs(2),
+		Long: `Permanently deletes what "pollux storage --deleted" lists for this guest, on all storage of the host. Backups are kept.
+It is refused under a hold.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			host, r := args[0], console.PurgeDeletedRequest{Guest: args[1], Operator: operator(), DryRun: true}
+			c, err := p.client().PurgeDeleted(cmd.Context(), host, r)
+			if r.DryRun = isDryRun(cmd); err == nil && !r.DryRun {
+				danger := fmt.Sprintf("This permanently deletes %s of data of %s", textfmt.Size(c.Bytes), textfmt.Text(r.Guest))
+				if r.Confirm, err = confirm(cmd, yes, "host", host, danger); err == nil {
+					c, err = p.client().PurgeDeleted(cmd.Context(), host, r)
+				}
+			}
+			return p.respond(cmd, c, err, func(w io.Writer) {
+				markDryRun(w, r.DryRun)
+				fmt.Fprintf(w, "%s freed on %s\n", textfmt.Size(c.Bytes), textfmt.Text(c.Host))
+			})
+		},
+	})
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
+	return p.withOutput(cmd)
+}

@@ -91,6 +91,7 @@ var commandLines = map[string]string{
 	"storage":               "",
 	"storage forget":        "b bulk --yes",
 	"storage purge":         "b bulk --yes",
+	"storage purge-deleted": "a ehr --yes",
 	"guest clone":           "ehr twin --no-wait",
 	"guest restore":         "ehr --from /srv --dry-run",
 	"guest restore-points":  "ehr",

@@ -75,7 +75,7 @@ func checkEventQuery(q *console.EventQuery, exists func(guest string) bool, has 
 			return nil, err
 		}
 		if !found {
-			warnings = append(warnings, fmt.Sprintf("this member's log has no event by %q. API users appear there as, for example, user:jane", q.Actor))
+			warnings = append(warnings, fmt.Sprintf("this member's log has no event by %q", q.Actor))
 		}
 	}
 	return warnings, nil

@@ -37,7 +37,7 @@ func TestQuestionsAboutWhatDoesNotExist(t *testing.T) {
 		{"no kind", console.EventQuery{Kinds: []string{"takover"}}, "", `no events of kind "takover"`},
 		{"one of two kinds", console.EventQuery{Kinds: []string{"takover", "fault"}}, `no events of kind "takover". The kinds are access, `, ""},
 		{"who has done something", console.EventQuery{Actor: "daemon"}, "", ""},
-		{"who has not", console.EventQuery{Actor: "jane"}, "user:jane", ""},
+		{"who has not", console.EventQuery{Actor: "jane"}, `no event by "jane"`, ""},
 	} {
 		warnings, err := checkEventQuery(&c.q, exists, has)
 		if got := strings.Join(warnings, "; "); !strings.Contains(got, c.warns) || (got == "") != (c.warns == "") {

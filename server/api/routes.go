@@ -69,6 +69,7 @@ func (s *Server) endpoints() []endpoint {
 		get[any]("/api/v1/guests/{name}/screenshot", staff, s.screenshot, "Get a screenshot of a guest").produces("image/png"),
 		get[console.Placement]("/api/v1/placement", everyUser, s.placement, "Show the capacity forecast and pending placement steps"),
 		get[console.RestorePoints]("/api/v1/guests/{name}/restore-points", everyUser, s.restorePoints, "List a guest's backups, snapshots and site copies"),
+		get[[]console.DeletedGuest]("/api/v1/deleted-guests", everyUser, s.deletedGuests, "List the guests that no longer exist but have backups"),
 		get[console.Snapshots]("/api/v1/guests/{name}/snapshots", everyUser, s.snapshots, "List a guest's snapshots"),
 		get[[]console.DiskJob]("/api/v1/disk-jobs", everyUser, s.diskJobs, "List running and recent restores, reverts, clones and snapshots"),
 		get[console.Tasks]("/api/v1/tasks", readers, s.tasks, "List running tasks and those of the last day", query[string]("guest", "only those of this guest"), query[int]("open", "1: only running or planned tasks"), query[int]("limit", "maximum number; default 50")),
@@ -157,7 +158,7 @@ var (
 	eventParams = []openapi.Parameter{
 		query[string]("guest", "only those of this guest"),
 		query[[]string]("kind", "only events of these kinds"),
-		query[string]("actor", "only events by this actor, like user:jane"),
+		query[string]("actor", "only events by this actor, like jane or user:jane"),
 		query[time.Time]("since", "at or after this time"),
 		query[time.Time]("until", "before this time"),
 		query[int]("limit", "maximum number to return, from the newest"),

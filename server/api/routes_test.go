@@ -150,6 +150,8 @@ var allowed = map[string]string{
 	"POST /api/v1/users/{name}/logout":              "administrator",
 	"POST /api/v1/users/{name}/role":                "administrator",
 	"GET /api/v1/login-policy":                      "viewer auditor operator administrator",
+	"GET /api/v1/deleted-guests":                    "viewer auditor operator administrator",
+	"POST /api/v1/members/{name}/purge-deleted":     "administrator",
 	"POST /api/v1/login-policy":                     "administrator",
 	"GET /api/v1/sessions":                          "auditor administrator",
 	"POST /api/v1/session/password":                 "viewer auditor operator administrator",

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
@@ -49,9 +50,20 @@ var ForgetStorage = declare(Declaration{
 	return c.changeStorage(volumes.Request{Operation: volumes.Forget, Storage: q.Storage, Operator: q.Operator}, out)
 })
 
+var PurgeDeleted = declare(Declaration{
+	Name: string(volumes.PurgeDeleted), Route: "POST /api/v1/members/{name}/purge-deleted", Summary: "Delete the disks and snapshots that a deleted guest has left on a host",
+	Roles: admins, Level: 6, Confirm: "purging a deleted guest",
+	Audit: logged("purge", "purged", "the files of a deleted guest[, {name},][ on {host}]", opinfo.Exception),
+}, func(c *call, q *console.PurgeDeletedRequest, out *console.StorageChange) (action, error) {
+	if err := invalid(errdefs.At("guest", names.Guest(q.Guest))); err != nil {
+		return nil, err
+	}
+	return c.changeStorage(volumes.Request{Operation: volumes.PurgeDeleted, Guest: q.Guest, Operator: q.Operator}, out)
+})
+
 // changeStorage checks a request by a dry run on its host.
 func (c *call) changeStorage(r volumes.Request, out *console.StorageChange) (_ action, err error) {
-	if err := invalid(names.Storage(r.Storage)); err != nil {
+	if err := invalid(names.Storage(r.Storage)); err != nil && r.Operation != volumes.PurgeDeleted {
 		return nil, err
 	}
 	r.DryRun = true

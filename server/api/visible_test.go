@@ -21,6 +21,9 @@ var seen = map[string]string{
 	"everybody": `
 		tasks.Stop: Effect Role
 		tasks.Task: By Detail Guest Host ID Member Order State Text Unstoppable What
+		console.DeletedGuest: Guest
+		console.LoginPolicy: Warnings
+		hostinfo.Leftover: Folder Guest
 		console.Network: Bridge Guests Name
 		console.NetworkHost: Host State Text
 		console.Tasks: Warnings
@@ -186,6 +189,8 @@ var getResponses = map[string]any{
 	"GET /api/v1/encryption":      console.Encryption{},
 	"GET /api/v1/networks":        []console.Network{},
 	"GET /api/v1/holds":           console.Holds{},
+	"GET /api/v1/login-policy":    console.LoginPolicy{},
+	"GET /api/v1/deleted-guests":  []console.DeletedGuest{},
 	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},
 
 	"GET /api/v1/images":  []console.Image{},

@@ -61,7 +61,7 @@ func viewAccount(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-var errPasswordsDiffer = wrongField("again", console.CodeInvalid, "the passwords do not match; nothing was changed")
+var errPasswordsDiffer = wrongField("again", console.CodeInvalid, "the new passwords do not match; nothing was changed")
 
 // changePassword changes the user's password. All sessions end, and this browser gets a new one.
 func changePassword(v *pageRequest, q url.Values) (string, *view, error) {

@@ -29,6 +29,8 @@ type action[T any] struct {
 	Fields []field[T]
 	// tab is where its form returns to, if that is not the tab of its group.
 	tab guestTab
+	// returnsTo replaces the page that follows it.
+	returnsTo string
 	// keywords are other words by which the search finds it.
 	keywords string
 	// applies reports whether it is available now; nil means always.
@@ -328,7 +330,7 @@ func (a *actionSet[T]) submit(v *pageRequest, q url.Values) (string, *view, erro
 		f.Page = a.after
 	}
 	if o.result == nil {
-		return f.Page + string(f.Tab), nil, nil
+		return cmp.Or(o.returnsTo, f.Page+string(f.Tab)), nil, nil
 	}
 	shown, text, err := o.result(t, response)
 	if err != nil {

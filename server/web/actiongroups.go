@@ -16,7 +16,7 @@ func (g *actionGroup) isSetting() bool { return g != nil && g.setting }
 
 var (
 	powerGroup      = &actionGroup{"power", "Reset, suspend, force", false}
-	copiesGroup     = &actionGroup{"copies", "Backups, snapshots, clones", false}
+	copiesGroup     = &actionGroup{"copies", "Backups and snapshots", false}
 	upkeepGroup     = &actionGroup{"upkeep", "Maintenance", false}
 	testsGroup      = &actionGroup{"tests", "Tests", false}
 	hardwareGroup   = &actionGroup{api.HardwareSettings, "Hardware", true}

@@ -173,12 +173,11 @@ func cachedGetFor[T any](v *pageRequest, path string, ttl time.Duration, optiona
 	return into, err
 }
 
-func (v *pageRequest) status() (status, error)               { return cachedGet[status](v, "/status") }
-func (v *pageRequest) readiness() (readiness, error)         { return cachedGet[readiness](v, "/readiness") }
-func (v *pageRequest) alarms() ([]alarm, error)              { return cachedGet[[]alarm](v, "/alarms") }
-func (v *pageRequest) coverage() ([]console.Coverage, error) { return v.coverageIn(time.Now()) }
+func (v *pageRequest) status() (status, error)       { return cachedGet[status](v, "/status") }
+func (v *pageRequest) readiness() (readiness, error) { return cachedGet[readiness](v, "/readiness") }
+func (v *pageRequest) alarms() ([]alarm, error)      { return cachedGet[[]alarm](v, "/alarms") }
 
-// coverageIn returns the coverage of a month, in the serving member's time zone.
-func (v *pageRequest) coverageIn(month time.Time) ([]console.Coverage, error) {
-	return cachedHistory[[]console.Coverage](v, "/coverage?month="+month.Format("2006-01"))
+// coverage returns this month's coverage, in the serving member's time zone.
+func (v *pageRequest) coverage() ([]console.Coverage, error) {
+	return cachedHistory[[]console.Coverage](v, "/coverage?month="+time.Now().Format("2006-01"))
 }

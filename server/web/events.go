@@ -148,8 +148,10 @@ type eventsPage struct {
 	Topics  []eventtext.Topic
 	Members []member
 	Q       map[string]string
-	Export  string
-	Review  *console.Review
+	// Since and Until are the bounds of the selection. The script shows them in the reader's zone.
+	Since, Until time.Time
+	Export       string
+	Review       *console.Review
 	// Through is how far the page shows all events since the last review, for the form that records the next one. If
 	// empty, there is no such form.
 	Through string
@@ -164,9 +166,15 @@ func viewEvents(v *pageRequest) (*view, error) {
 	export := maps.Clone(q)
 	export.Del("before")
 	p := eventsPage{Kinds: slices.Sorted(slices.Values(audit.Kinds())), Topics: eventtext.Topics(), Members: st.Members, Q: map[string]string{}, Export: "?" + export.Encode()}
-	for _, name := range []string{"guest", "actor", "kind", "member", "about", "since", "until", "since_review"} {
+	for _, name := range []string{"guest", "actor", "kind", "member", "about", "since_review"} {
 		p.Q[name] = q.Get(name)
 	}
+	ask, err := historyParams(q)
+	if err != nil {
+		return nil, err
+	}
+	p.Since, _ = time.Parse(time.RFC3339, ask.Get("since")) // zero: no bound
+	p.Until, _ = time.Parse(time.RFC3339, ask.Get("until"))
 	o := &view{Heading: "Event log", Lead: "Events from all members, newest first."}
 	if q.Get("since_review") != "" && q.Get("about") == "" {
 		o.Heading, o.Lead = "Events since the last review", "Exceptions are listed first."

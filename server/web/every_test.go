@@ -101,6 +101,7 @@ var given = map[string]struct {
 	"DELETE /api/v1/members/{name}":              {"/hosts/a/do/remove", url.Values{"name": {"a"}}, "/hosts/a", `/do/remove"`},
 	"POST /api/v1/members/{name}/replace":        {"/hosts/a/do/replace", url.Values{"name": {"a"}, "by": {"b"}, "warned": {"by=b"}}, "/hosts/a", `/do/replace"`},
 	"POST /api/v1/members/{name}/purge-storage":  {"/hosts/a/do/purge-storage", url.Values{"name": {"a"}, "storage": {"bulk"}}, "/hosts/a", `/do/purge-storage"`},
+	"POST /api/v1/members/{name}/purge-deleted":  {"/hosts/a/do/purge-deleted", url.Values{"name": {"a"}, "guest": {"old"}}, "/hosts/a", `/do/purge-deleted"`},
 	"POST /api/v1/members/{name}/forget-storage": {"/hosts/b/do/forget-storage", url.Values{"name": {"b"}, "storage": {"bulk"}}, "/hosts/b", `/do/forget-storage"`},
 	"POST /api/v1/members/{name}/reset":          {"/hosts/a/do/reset", nil, "/hosts/a", `/do/reset"`},
 	"POST /api/v1/members/{name}/maintenance":    {"/hosts/a/maintenance", nil, "/hosts/a", `action="/hosts/a/maintenance"`},

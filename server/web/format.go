@@ -207,7 +207,7 @@ var templateFuncs = template.FuncMap{
 	},
 	"state":  state,
 	"utc":    evidence.When,
-	"toneOf": toneOf, "toneOfAlarm": toneOfAlarm, "span": func(seconds any) string { return span(number(seconds)) }, "who": slareport.Who, "size": size, "when": formatTime, "count": count, "and": and, "commanded": formatMessage,
+	"toneOf": toneOf, "toneOfAlarm": toneOfAlarm, "span": func(seconds any) string { return span(number(seconds)) }, "who": slareport.Who, "uptime": slareport.Uptime, "size": size, "when": formatTime, "count": count, "and": and, "commanded": formatMessage,
 	"shape": tone.shape, "plain": textfmt.Text, "lines": lines, "path": url.PathEscape,
 	"full": func(f console.FileSystem) int {
 		return int(100 - 100*min(f.FreeBytes, f.TotalBytes)/max(f.TotalBytes, 1))

@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -62,8 +61,8 @@ func viewHost(v *pageRequest) (*view, error) {
 			}
 		}
 	}
-	if m.member.State != "alive" {
-		o.Heading, o.Tone = fmt.Sprintf("%s is not responding", name), toneCritical
+	if o.Tone = worse(o.Tone, m.Tone); !m.Responds() {
+		o.Heading = name + " is not responding"
 	}
 	for _, r := range rows {
 		if r.Backups.Plan.Host == name {

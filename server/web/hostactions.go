@@ -70,7 +70,7 @@ var memberActions = actionSet[*memberDetails]{
 			call: bind(api.TestFence, func(s *memberDetails, _ *formValues) console.FenceTestRequest {
 				return console.FenceTestRequest{Host: s.Name}
 			})},
-		purgeStorageAction, forgetStorageAction,
+		purgeStorageAction, purgeDeletedAction, forgetStorageAction,
 		{ID: "replace", requires: "a host, and another one to replace it", Group: machineGroup, Title: "Replace host", Typed: true,
 			Notice: "Moves all guests of %[1]s to the replacement host while they run. Each is unprotected until its new replica is synchronized. " +
 				"Then %[1]s is permanently removed from the cluster.",

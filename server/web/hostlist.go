@@ -32,15 +32,18 @@ func viewHosts(v *pageRequest) (*view, error) {
 		loads[h.Name] = loadRow{values: h.Values}
 	}
 	var rows []hostRow
-	silent := 0
+	silent, maintained := 0, 0
 	for _, m := range machines {
 		rows = append(rows, hostRow{m, loads[m.Name], primaries[m.Name], replicas[m.Name]})
-		silent += b2i(m.Tone == toneCritical)
+		silent, maintained = silent+b2i(!m.Responds()), maintained+b2i(m.Maintenance != nil)
 	}
 	o := &view{Heading: count(len(rows), "member is", "members are") + " online", Tone: toneOK, Body: rows}
 	o.Lead = fmt.Sprintf("%d of %d voters are reachable; quorum requires %d.", st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed)
 	if silent > 0 {
-		o.Heading, o.Tone = count(silent, "member is", "members are")+" not responding", toneCritical
+		o.Heading, o.Tone = count(silent, "member is", "members are")+" not responding", toneWarning
+	}
+	if maintained > 0 {
+		o.Heading, o.Tone = fmt.Sprintf("%s, and %s in maintenance", o.Heading, count(maintained, "is", "are")), toneWarning
 	}
 	return o, nil
 }

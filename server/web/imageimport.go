@@ -33,19 +33,31 @@ type importReview struct {
 func newImportEditor(source images.ImportPlan, q url.Values) *importEditor {
 	e := &importEditor{source: source}
 	e.editor = editor{q: q, errs: fieldErrors{}, base: source.Spec, restrict: e.limits}
-	text, _ := json.Marshal(images.ImportPlan{Spec: source.Spec, SourceNetworks: source.SourceNetworks, FirstDisk: source.FirstDisk}) // it came as JSON
+	text, _ := json.Marshal(images.ImportPlan{Spec: source.Spec, SourceNetworks: source.SourceNetworks, SourceDisks: source.SourceDisks, FirstDisk: source.FirstDisk}) // it came as JSON
 	e.page.Hidden = map[string]string{"source": string(text)}
 	return e
 }
 
 func (e *importEditor) limits(k *deviceKind, n int) (r restriction) {
 	if k == diskRows {
-		return restriction{note: "From the image. It can grow after the import.", locked: []string{"disk"}, stays: true}
+		return restriction{note: "From " + sourceOf(e.source, n) + ". It can grow after the import.", locked: []string{"disk"}, stays: true}
 	}
 	if network := e.sourceNetwork(n); network != "" {
 		r.note = "In the source VM: " + network
 	}
 	return r
+}
+
+// sourceOf names a disk as the source VM did.
+func sourceOf(plan images.ImportPlan, disk int) string {
+	if disk >= len(plan.SourceDisks) {
+		return "the image"
+	}
+	d := plan.SourceDisks[disk]
+	if d.File != "" && d.File != d.Name {
+		return d.Name + " (" + d.File + ")"
+	}
+	return d.Name
 }
 
 func (e *importEditor) sourceNetwork(nic int) string {
@@ -189,7 +201,13 @@ func reviewImport(guest console.CreateRequest, plan images.ImportPlan) *importRe
 	}}
 	for _, k := range deviceKinds {
 		for i, row := range k.rows(specValues(s)) {
-			r.Hardware = append(r.Hardware, option{k.summary(row), k.label(i)})
+			text := k.summary(row)
+			if k == diskRows && i < len(plan.SourceDisks) {
+				if text += "; from " + sourceOf(plan, i); plan.SourceDisks[i].DataBytes > 0 {
+					text += ", with about " + size(plan.SourceDisks[i].DataBytes) + " of data"
+				}
+			}
+			r.Hardware = append(r.Hardware, option{text, k.label(i)})
 		}
 	}
 	for _, note := range plan.Actions {

@@ -15,6 +15,10 @@ type menuItem struct {
 	roles       []auth.Role // nil: all
 }
 
+func (i menuItem) shownTo(who caller) bool {
+	return i.roles == nil || slices.Contains(i.roles, auth.Role(who.Role))
+}
+
 var (
 	logReaders  = []auth.Role{auth.Auditor, auth.Operator, auth.Administrator}
 	userReaders = []auth.Role{auth.Auditor, auth.Administrator}
@@ -55,7 +59,7 @@ func navigation(path string, who caller) (sections, pages []tabLink) {
 	for _, s := range menu {
 		var links []tabLink
 		for _, i := range s.items {
-			if i.roles == nil || slices.Contains(i.roles, auth.Role(who.Role)) {
+			if i.shownTo(who) {
 				links = append(links, tabLink{i.title, i.path, i.path == "/"+segment || slices.Contains(strings.Fields(i.also), segment)})
 			}
 		}

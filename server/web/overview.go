@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/health"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/textfmt"
@@ -103,6 +104,9 @@ type machine struct {
 	Used, Total, Free uint64
 }
 
+// Responds reports whether the member is reachable.
+func (m machine) Responds() bool { return m.member.State == "alive" }
+
 // machines returns all members, with the effect of losing each.
 func (v *pageRequest) machines() ([]machine, error) {
 	st, err := v.status()
@@ -120,16 +124,28 @@ func (v *pageRequest) machines() ([]machine, error) {
 	for _, h := range ready.Hosts {
 		sentences[h.Name], keep[h.Name] = h.Sentence, !h.MayEnd
 	}
+	active, err := v.alarms()
+	if err != nil {
+		return nil, err
+	}
+	urgent := slices.DeleteFunc(alarms.ByCause(active), func(g alarms.Group) bool { return g.Severity != alarms.Critical })
 	var all []machine
 	for _, m := range st.Members {
 		o := machine{member: m, Tone: toneOK, State: m.Role, Sentence: sentences[m.Name]}
 		if w := m.Window; w != nil && !w.Missed {
 			o.Sentence += " Maintenance is scheduled " + w.Span() + "."
 		}
-		if m.State != "alive" {
-			o.Tone, o.State = toneCritical, m.Role+", not responding"
-		} else if keep[m.Name] {
+		switch {
+		case !o.Responds():
+			o.Tone, o.State = toneWarning, m.Role+", not responding"
+		case keep[m.Name]:
 			o.Tone, o.State = toneWarning, m.Role+", do not power off"
+		}
+		if m.Maintenance != nil {
+			o.Tone, o.State = toneWarning, o.State+", in maintenance"
+		}
+		if slices.ContainsFunc(urgent, func(a alarms.Group) bool { return a.Host == m.Name && a.Guest == "" }) {
+			o.Tone = toneCritical
 		}
 		for _, f := range m.FileSystems {
 			if f.TotalBytes > 0 && (o.Total == 0 || float64(f.FreeBytes)/float64(f.TotalBytes) < float64(o.Free)/float64(o.Total)) { // the fullest
@@ -185,6 +201,9 @@ func (v *pageRequest) verdict() (*view, error) {
 	o := &view{Heading: strings.TrimSuffix(ready.Sentence, "."), Tone: toneWarning, Lead: failureTolerance(ready, st)}
 	if ready.Safe {
 		o.Tone = toneOK
+		if all, _ := v.alarms(); len(all) > 0 { // they change the colour
+			o.Lead = strings.TrimSpace(o.Lead + " " + count(len(all), "alarm is", "alarms are") + " active.")
+		}
 	} else if slices.ContainsFunc(st.Guests, func(g guest) bool { return toneOf(g.State, g.Reasons, false) == toneCritical }) || !st.Quorum.Healthy {
 		o.Tone = toneCritical
 	}
@@ -254,7 +273,7 @@ func viewOverview(v *pageRequest) (*view, error) {
 		more = describeOmitted(rows[guestsShown:])
 		rows = rows[:guestsShown]
 	}
-	shown, left := fold(notices), len(notices)
+	shown, left := urgentFirst(fold(notices)), len(notices)
 	shown = shown[:min(len(shown), alarmsShown)]
 	for i := range shown {
 		if shown[i].Each == nil {

@@ -20,19 +20,24 @@ type page struct {
 	name  string // of its template
 	fixed bool   // it has no live updates
 	build func(*pageRequest) (*view, error)
+	// about selects the alarms that colour its heading. They are named there, unless the page listsAlarms itself.
+	about       subject
+	listsAlarms bool
 }
 
 // view is what a page shows.
 type view struct {
-	Heading string // the page's main message, and its title
-	Lead    string // the sentences below the heading
-	Tone    tone
-	Zone    string // the time zone of all its times; "": the reader's
-	Body    any
-	Who     caller
-	Going   runningTasks
-	Tabs    []tabLink
-	status  int // 0: 200
+	Heading    string // the page's main message, and its title
+	Lead       string // the sentences below the heading
+	Tone       tone
+	Zone       string // the time zone of all its times; "": the reader's
+	Body       any
+	Who        caller
+	Going      runningTasks
+	Alarms     []notice
+	MoreAlarms int
+	Tabs       []tabLink
+	status     int // 0: 200
 	// form is the template for a form that is shown again with errors. If empty, the route's own is used.
 	form string
 }
@@ -68,6 +73,7 @@ func (w *Web) newPageRequest(r *http.Request) (*pageRequest, error) {
 type rendered struct {
 	title, main string
 	status      int
+	ownZone     bool // it names its time zone itself
 }
 
 type renderedKey struct{}
@@ -78,7 +84,7 @@ func render(name string, v *view) (*rendered, error) {
 	if err := pageTemplates()[name].ExecuteTemplate(&b, "main", v); err != nil {
 		return nil, err
 	}
-	return &rendered{title: v.Heading, main: b.String(), status: cmp.Or(v.status, http.StatusOK)}, nil
+	return &rendered{title: v.Heading, main: b.String(), status: cmp.Or(v.status, http.StatusOK), ownZone: v.Zone != ""}, nil
 }
 
 // show writes a page. given is its view, or nil to build it.
@@ -95,6 +101,7 @@ func (w *Web) show(rw http.ResponseWriter, r *http.Request, p page, given *view)
 		}
 	}
 	given.Who = v.who
+	v.judge(given, p)
 	if !p.fixed && p.name != "tasks" && p.name != "wall" {
 		given.Going = v.runningTasks()
 	}
@@ -115,6 +122,7 @@ type frame struct {
 	Asked             string // the search query
 	Who               caller
 	Live, Bare        bool
+	OwnZone           bool
 	Members           []Member
 }
 
@@ -126,7 +134,7 @@ func (w *Web) send(rw http.ResponseWriter, v *pageRequest, p page, made *rendere
 	st, _ := v.status() // optional
 	f := frame{
 		Title: made.title, Host: st.Host, Path: v.URL.RequestURI(), Main: template.HTML(made.main), Digest: digest(made.main),
-		Who: v.who, Live: !p.fixed, Bare: p.name == "wall", Members: w.members(),
+		Who: v.who, Live: !p.fixed, Bare: p.name == "wall", OwnZone: made.ownZone, Members: w.members(),
 	}
 	if !v.who.NeedsCodes { // every link would lead back here
 		f.Sections, f.Pages = navigation(v.URL.Path, v.who)

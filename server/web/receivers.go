@@ -46,7 +46,7 @@ func newReceiverRow(r console.Receiver) receiverRow {
 	}
 	switch {
 	case !r.FailingSince.IsZero():
-		t.Tone, t.State = toneCritical, "unreachable"
+		t.Tone, t.State = toneWarning, "unreachable"
 	case len(r.Failures) > 0:
 		t.Tone, t.State = toneWarning, "reachable, with errors"
 	case !r.Last.IsZero():
@@ -96,7 +96,7 @@ func viewReceivers(v *pageRequest) (*view, error) {
 	silent, people, collectors := 0, 0, 0
 	for _, r := range all {
 		t := newReceiverRow(r)
-		silent += b2i(t.Tone == toneCritical)
+		silent += b2i(!r.FailingSince.IsZero())
 		people += b2i(r.TakesAlarms())
 		collectors += b2i(r.Kind == alert.Collector)
 		b.Receivers = append(b.Receivers, t)
@@ -106,7 +106,7 @@ func viewReceivers(v *pageRequest) (*view, error) {
 	case people == 0:
 		o.Heading, o.Lead, o.Tone = "No alert receiver is configured", "No notifications are sent, so alarms can go unnoticed.", toneWarning
 	case silent > 0:
-		o.Heading, o.Tone = fmt.Sprintf("%d of %s cannot be reached", silent, count(len(all), "receiver", "receivers")), toneCritical
+		o.Heading, o.Tone = fmt.Sprintf("%d of %s cannot be reached", silent, count(len(all), "receiver", "receivers")), toneWarning
 	}
 	return o, nil
 }

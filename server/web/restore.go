@@ -55,7 +55,10 @@ var (
 	copyStarts    = guestField{Name: "then", Label: "When finished", Choices: []string{staysStopped, startsAlone, starts, startsLive}, Help: "A copy is disconnected if the original is in service on one of its networks"}
 	whatToKeep    = guestField{Name: "what", Label: "Include", Choices: []string{disksOnly, withMemory}, Help: "Saving memory briefly pauses a guest that has no replica"}
 	replacedDisks = guestField{Name: "undo", Label: "Current disks", Choices: []string{"keep as an undo point", discard}}
-	newName       = guestField{Name: "as", Label: "New guest name", Must: true}
+	newStorage    = guestField{Name: "storage", Label: "Storage", Options: func(v *pageRequest, g *console.Guest) []option {
+		return append([]option{{"", "that of the original disks"}}, v.storageOptions(g.Spec.Hosts)...)
+	}}
+	newName       = guestField{Name: "as", Field: "name", Label: "New guest name", Must: true}
 	whichSnapshot = guestField{Name: "snapshot", Label: "Snapshot", Must: true, Offers: snapshotNames}
 	whichBackup   = []guestField{
 		{Name: "point", Label: "Restore point", Options: pointOptions},
@@ -71,7 +74,7 @@ func restoreBody(g *console.Guest, q *formValues) console.RestoreRequest {
 		Point: q.text("point"), Host: q.text("host"), Directory: q.text("directory"), As: q.text("as"), Confirm: g.Name, Salvage: q.text("damage") == salvage,
 		Start: slices.Contains([]string{starts, startsAlone, startsLive}, q.text("then")), Isolated: q.text("then") == startsAlone,
 		Connected: q.text("then") == startsLive, DisksOnly: q.text("what") == disksOnly,
-		NoUndo: q.text("undo") == discard,
+		NoUndo: q.text("undo") == discard, Storage: q.text("storage"),
 	}
 	if q.text("snapshot") != presentDisks {
 		r.Snapshot = q.text("snapshot")
@@ -124,8 +127,8 @@ var diskActions = []action[*console.Guest]{
 			return console.ScheduleSnapshotsRequest{AllowDeletion: q.Has("warned"), SnapshotPlan: console.SnapshotPlan{When: q.text("when"), Zone: q.text("zone"), LockSeconds: lockOf(q),
 				KeepSeconds: int64(q.number("days", 24*60*60)), Memory: q.Get("what") == withMemory, NoFreeze: snapshotPlan(g).NoFreeze}}
 		})},
-	{ID: "clone", Group: copiesGroup, Title: "Clone", Notice: "Creates a new guest from the disks of %[1]s without affecting its users. The clone has the same host name and static IP addresses.",
-		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, copyStarts},
+	{ID: "clone", keywords: "copy duplicate template", returnsTo: "/guests", Title: "Clone", Notice: "Creates a new guest from the disks of %[1]s without affecting its users. The clone has the same host name and static IP addresses.",
+		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, newStorage, copyStarts},
 		call:   bind(api.CloneGuest, restoreAsBody)},
 	{ID: "revert", requires: "a stopped guest with a snapshot", Group: copiesGroup, Title: "Revert to snapshot", Typed: true, Notice: "Reverts the disks of %[1]s to a snapshot, and its memory if the snapshot includes it. All later writes are lost, and disks added later are emptied.",
 		applies: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, call: bind(api.RevertGuest, restoreBody),
@@ -133,7 +136,7 @@ var diskActions = []action[*console.Guest]{
 	{ID: "restore", requires: "a stopped guest", Group: copiesGroup, Title: "Restore backup", Typed: true, Notice: "Replaces the disks of %[1]s with a backup. All later writes are lost, and disks added later are emptied.",
 		applies: restorable, restores: true, Fields: append(slices.Clone(whichBackup), replacedDisks, afterwards), call: bind(api.RestoreGuest, restoreBody)},
 	{ID: "restore-as", Group: copiesGroup, Title: "Restore backup as a new guest", Notice: "Creates a new guest from a backup of %[1]s. The original is not changed.",
-		Fields: append(slices.Clone(whichBackup), newName, copyStarts), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
+		Fields: append(slices.Clone(whichBackup), newName, newStorage, copyStarts), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
 	{ID: "delete-snapshot", requires: "a snapshot", Group: copiesGroup, Title: "Delete snapshot", Typed: true, Notice: "%[1]s can no longer be reverted to this snapshot. Other snapshots are not affected.",
 		applies: hasSnapshots, Fields: []guestField{whichSnapshot}, call: bind(api.DeleteSnapshot, func(_ *console.Guest, q *formValues) console.DeleteSnapshotRequest {
 			return console.DeleteSnapshotRequest{Snapshot: q.text("snapshot")}

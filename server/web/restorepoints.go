@@ -36,7 +36,7 @@ func viewRestorePoints(v *pageRequest) (*view, error) {
 	}
 	g := &console.Guest{}
 	if v.get("/guests/"+url.PathEscape(name), g) != nil {
-		g, o.Tabs = nil, nil
+		g, o.Tabs, o.Lead = nil, nil, "This guest does not exist in the cluster. A restore creates it again."
 	}
 	o.Body = v.pointList(name, g, points)
 	return o, nil

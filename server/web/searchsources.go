@@ -32,6 +32,8 @@ var searchSources = []struct {
 	{"guests", "Guests", (*search).guests},
 	{"machines", "Members", (*search).members},
 	{"alarms", "Alarms", (*search).activeAlarms},
+	{"incidents", "Incidents", (*search).incidents},
+	{"deleted", "Deleted guests", (*search).deletedGuests},
 	{"orders", "Guest actions and settings", (*search).actions},
 	{"pages", "Pages, users, receivers and sites", (*search).pages},
 	{"configuration", "Configuration keys", func(s *search) ([]searchItem, error) { i, err := manualIndex(); return s.filter(i.keys), err }},
@@ -96,6 +98,31 @@ func (s *search) activeAlarms() ([]searchItem, error) {
 			facts = append(facts, fact{person(a.Acknowledged.By), a.Acknowledged.Note})
 		}
 		things = append(things, searchItem{Title: capital(a.Text, a.Host, a.Guest, a.Subject), Link: "/alarms#alarm-" + url.PathEscape(a.ID), Facts: facts})
+	}
+	return s.filter(things), err
+}
+
+func (s *search) incidents() ([]searchItem, error) {
+	all, err := cachedGet[console.Incidents](s.pageRequest, "/incidents?limit=200")
+	var things []searchItem
+	for _, i := range all.Incidents {
+		facts := []fact{{"", i.Impact}, {"cause", i.Explanation}, {"data", i.Loss}, {"", "incident " + i.ID}}
+		for _, e := range i.Effects {
+			facts = append(facts, fact{"guest", e.Guest})
+		}
+		things = append(things, searchItem{Title: i.Title, Link: "/incidents/" + url.PathEscape(i.ID), At: i.At, Facts: facts})
+	}
+	if all.More > 0 {
+		s.remark = fmt.Sprintf("Only the latest %d incidents were searched", len(all.Incidents))
+	}
+	return s.filter(things), err
+}
+
+func (s *search) deletedGuests() ([]searchItem, error) {
+	all, err := cachedGet[[]console.DeletedGuest](s.pageRequest, "/deleted-guests")
+	var things []searchItem
+	for _, g := range all {
+		things = append(things, searchItem{Title: g.Guest, Link: "/guests/" + url.PathEscape(g.Guest) + "/restore-points", Facts: []fact{{"", count(g.Points, "restore point", "restore points")}}})
 	}
 	return s.filter(things), err
 }
@@ -173,6 +200,13 @@ func (s *search) pages() ([]searchItem, error) {
 		things = append(things, page(l.title, l.path, l.about))
 		for _, n := range named {
 			things = append(things, page(n.Name, l.path, l.one))
+		}
+	}
+	for _, section := range menu {
+		for _, i := range section.items {
+			if i.shownTo(s.who) && !slices.ContainsFunc(things, func(t searchItem) bool { return t.Link == i.path && has(t.Title, strings.ToLower(i.title)) }) {
+				things = append(things, page(i.title, i.path, section.title))
+			}
 		}
 	}
 	return s.filter(things), failed

@@ -2,7 +2,9 @@ package web
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
@@ -15,12 +17,15 @@ const consumersShown = 5
 // storageCard is one host's storage, with its largest guests.
 type storageCard struct {
 	console.Storage
-	More int // guests that are not listed
+	More, MoreDeleted int // guests that are not listed
 }
 
 func (s storageCard) UsedBytes() uint64 { return s.TotalBytes - min(s.FreeBytes, s.TotalBytes) }
-func (s storageCard) Awaited() bool     { return s.Name != raftstate.DefaultStorage && !s.Forgotten }
-func (s storageCard) Low() bool         { return s.FreeBytes < s.ReserveBytes }
+func (s storageCard) RestBytes() uint64 {
+	return s.OtherBytes - min(s.OtherBytes, s.JournalBytes+s.DeletedBytes)
+}
+func (s storageCard) Awaited() bool { return s.Name != raftstate.DefaultStorage && !s.Forgotten }
+func (s storageCard) Low() bool     { return s.FreeBytes < s.ReserveBytes }
 
 func (v *pageRequest) diskUse() map[string]uint64 {
 	all, _ := cachedHistory[console.StorageList](v, "/storage") // the guest list works without it
@@ -41,7 +46,8 @@ func viewStorage(v *pageRequest) (*view, error) {
 		c := storageCard{Storage: s}
 		if host == "" {
 			c.More = max(0, len(s.Guests)-consumersShown)
-			c.Guests = s.Guests[:len(s.Guests)-c.More]
+			c.MoreDeleted = max(0, len(s.Deleted)-consumersShown)
+			c.Guests, c.Deleted = s.Guests[:len(s.Guests)-c.More], s.Deleted[:len(s.Deleted)-c.MoreDeleted]
 		} else if s.Host != host {
 			continue
 		}
@@ -72,6 +78,30 @@ var purgeStorageAction = action[*memberDetails]{
 	Fields:  []field[*memberDetails]{storageField(func(s console.Storage) bool { return s.Unowned.Count > 0 })},
 	call: bind(api.PurgeStorage, func(s *memberDetails, q *formValues) console.PurgeStorageRequest {
 		return console.PurgeStorageRequest{Storage: q.text("storage"), Confirm: s.Name}
+	}),
+}
+
+var purgeDeletedAction = action[*memberDetails]{
+	ID: "purge-deleted", Group: machineGroup, Title: "Purge a deleted guest", requires: "a host", Typed: true,
+	Notice:  "Permanently deletes the disks and snapshots that a deleted guest has left on %[1]s. Its backups are kept.",
+	applies: (*memberDetails).isHost, returnsTo: "/storage",
+	Fields: []field[*memberDetails]{{Name: "guest", Label: "Deleted guest", Must: true, Options: func(v *pageRequest, host *memberDetails) (options []option) {
+		all, _ := cachedGet[console.StorageList](v, "/storage") // without it there is nothing to choose
+		bytes := map[string]uint64{}
+		for _, s := range all {
+			for _, l := range s.Deleted {
+				if s.Host == host.Name {
+					bytes[l.Guest] += l.Bytes
+				}
+			}
+		}
+		for _, guest := range slices.Sorted(maps.Keys(bytes)) {
+			options = append(options, option{guest, guest + " (" + size(bytes[guest]) + ")"})
+		}
+		return options
+	}}},
+	call: bind(api.PurgeDeleted, func(s *memberDetails, q *formValues) console.PurgeDeletedRequest {
+		return console.PurgeDeletedRequest{Guest: q.text("guest"), Confirm: s.Name}
 	}),
 }
 

@@ -43,7 +43,7 @@ func viewWall(v *pageRequest) (*view, error) {
 	for _, state := range slices.Sorted(maps.Keys(resting)) {
 		counted = append(counted, fmt.Sprintf("%d %s", resting[state], state))
 	}
-	lines := fold(notices)
+	lines := urgentFirst(fold(notices))
 	shown, now := min(len(lines), wallAlarms), o.Heading
 	incident, otherIncidents := v.leadWithIncident(o)
 	if incident != nil {

@@ -21,3 +21,14 @@ func TestTheWallHasAlarmsFirstAndCountsTheRest(t *testing.T) {
 		t.Errorf("what does not fit is not counted:\n%s", page)
 	}
 }
+
+func TestTheWallHasUrgentAlarmsFirst(t *testing.T) {
+	site := invented.Calm().Set("/alarms", []invented.M{
+		{"id": "1", "code": "a", "severity": "careful", "text": "minor"},
+		{"id": "2", "code": "b", "severity": "act", "text": "urgent", "because": "1", "acknowledged": invented.M{"by": "ben"}},
+	})
+	_, page := get(t, New(site, nil), "/wall")
+	if urgent := strings.Index(page, "urgent"); urgent < 0 || urgent > strings.Index(page, "minor") || !strings.Contains(page, `class="wall bad"`) {
+		t.Error(page)
+	}
+}

@@ -71,6 +71,7 @@ func New(api API, members func() []Member) *Web {
 	w.mux.HandleFunc("POST /guests/{name}/files/{point}", w.downloadFiles)
 	w.mux.HandleFunc("POST /support", w.supportBundle)
 	w.mux.HandleFunc("GET /reports/report.csv", w.download)
+	w.mux.HandleFunc("GET /reports/report.json", w.download)
 	w.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
 		w.fail(rw, r, &console.Error{Code: codeNoPage, Message: "Page not found."})
 	})

@@ -255,11 +255,11 @@ func TestTheReportOfAYoungCluster(t *testing.T) {
 			guests  []invented.M
 			heading string
 		}{
-			{[]invented.M{first, stopped}, "Every guest was protected since " + since.Format("15:04 on 2 January 2006")},
-			{[]invented.M{first, starts, stopped}, "1 of 2 guests ran unprotected in January 2000, for 15m at most"},
-			{[]invented.M{stopped}, "No guest was meant to run in January 2000"},
+			{[]invented.M{first, stopped}, "Uptime 100.000 % in January 2000: no downtime, no incidents</h1>\n<p>Every guest was protected since " + since.Format("15:04 on 2 January 2006")},
+			{[]invented.M{first, starts, stopped}, "Uptime 50.000 % in January 2000: 15m of downtime (1 guest), no incidents</h1>"},
+			{[]invented.M{stopped}, "No guest was meant to run in January 2000</h1>"},
 		} {
-			if _, page := get(t, New(invented.Calm().Set("/coverage", c.guests), nil), "/reports"); !strings.Contains(page, ">"+c.heading+"</h1>") || !strings.Contains(page, "Not meant to run: nodisk.") {
+			if _, page := get(t, New(invented.Calm().Set("/coverage", c.guests).Set("/incidents", invented.M{}), nil), "/reports"); !strings.Contains(page, ">"+c.heading) || !strings.Contains(page, "Not meant to run: nodisk.") {
 				t.Errorf("not %q in\n%s", c.heading, page)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,4 +61,25 @@ func nonsense(fields url.Values) url.Values {
 		all[name] = []string{"<script>\x00\n💥", "-1e999"}
 	}
 	return all
+}
+
+// A refused form comes back with what was typed, and never as a bare error page.
+func TestEveryRefusedFormKeepsItsInput(t *testing.T) {
+	for operation, g := range given {
+		if g.post == "/support" || strings.Contains(g.post, "/files/") || strings.HasSuffix(g.post, "/keys") && strings.HasPrefix(g.post, "/guests/") || strings.HasSuffix(g.post, "/input") {
+			continue // downloads and keystrokes, whose page stays
+		}
+		site := invented.Night().WithPast(time.Now())
+		site.Set("/guests/alone", invented.M{"name": "alone"}).Set("/guests/crashed", crashed).Set("/guests/exported", exported).Set("/guests/kept", withSnapshot).Set("/guests/asleep", asleep)
+		_, page, _ := strings.Cut(post(New(refusing{site}, nil), g.post, g.fields).Body.String(), "<main")
+		if !strings.Contains(page, "<form") && !strings.HasSuffix(g.post, "/import") { // which is refused before it has a form
+			t.Errorf("%s: no form in %s", operation, page)
+		}
+		for name, values := range g.fields {
+			isChoice := strings.Contains(page, `<select name="`+name+`"`)
+			if retyped := slices.Contains(strings.Fields("name password again warned opened"), name); !retyped && !isChoice && !strings.Contains(page, `value="`+values[0]+`"`) {
+				t.Errorf("%s: %s is lost in %s", operation, name, page)
+			}
+		}
+	}
 }

@@ -1,5 +1,5 @@
-// Package volumes runs an administrator's operations on one host's named storage: purging unowned volumes, and giving
-// up a storage.
+// Package volumes runs an administrator's operations on one host's storage: purging unowned volumes or the files of a
+// deleted guest, and giving up a storage.
 package volumes
 
 import (
@@ -35,14 +35,16 @@ type Operation string
 
 // The values of Operation.
 const (
-	Purge  Operation = "purge-storage"
-	Forget Operation = "forget-storage"
+	Purge        Operation = "purge-storage"
+	Forget       Operation = "forget-storage"
+	PurgeDeleted Operation = "purge-deleted"
 )
 
 // Request is an operation on one storage of a host.
 type Request struct {
 	Operation Operation `json:"operation"`
 	Storage   string    `json:"storage"`
+	Guest     string    `json:"guest,omitempty"` // with PurgeDeleted, instead of Storage
 	// Files restricts Purge to these paths or file names.
 	Files    []string `json:"files,omitempty"`
 	DryRun   bool     `json:"dry_run,omitempty"`
@@ -51,6 +53,9 @@ type Request struct {
 
 // Detail returns what the event log records about a request to a host.
 func (r Request) Detail(host string, change hostinfo.StorageChange) map[string]any {
+	if r.Operation == PurgeDeleted {
+		return map[string]any{"host": host, "name": r.Guest, "bytes": change.Bytes}
+	}
 	return map[string]any{"host": host, "storage": r.Storage, "volumes": change.Count, "bytes": change.Bytes, "guests": change.Guests}
 }
 
@@ -93,7 +98,7 @@ func (s *Service) Answer(ctx context.Context, from pki.Peer, body []byte) (any, 
 
 // runLocal calls record before it changes anything.
 func (s *Service) runLocal(ctx context.Context, r Request, record func(hostinfo.StorageChange) error) (hostinfo.StorageChange, error) {
-	if _, configured := s.Config.Storage[r.Storage]; !configured {
+	if _, configured := s.Config.Storage[r.Storage]; !configured && r.Operation != PurgeDeleted {
 		return hostinfo.StorageChange{}, errdefs.Errorf("%s has no storage %s under [storage] in its configuration: see `pollux storage`", s.Config.Name, textfmt.Shell(r.Storage))
 	}
 	return taskgroup.UnlessHung(ctx, func() (change hostinfo.StorageChange, err error) {
@@ -101,6 +106,8 @@ func (s *Service) runLocal(ctx context.Context, r Request, record func(hostinfo.
 		switch r.Operation {
 		case Purge:
 			change, apply, err = s.planPurge(ctx, r)
+		case PurgeDeleted:
+			change, apply, err = s.planPurgeDeleted(ctx, r)
 		case Forget:
 			change, apply, err = s.planForget(r)
 		default:

@@ -21,7 +21,8 @@ type Facts struct {
 	Guests  []GuestFacts
 	Alarms  []alarms.Alarm
 
-	closed map[place]bool // hosts that get no new replica, for one guest or for all
+	closed        map[place]bool // hosts that get no new replica, for one guest or for all
+	inMaintenance []string       // hosts that may be switched off at any time
 }
 
 // place is a host for one guest, or for all guests if guest is empty.
@@ -117,6 +118,9 @@ func Evaluate(f Facts) Cluster {
 	for _, a := range f.Alarms {
 		if slices.Contains(closingAlarms, a.Code) {
 			f.closed[place{a.Host, a.Guest}] = true
+		}
+		if a.Code == alarms.HostInMaintenance {
+			f.inMaintenance = append(f.inMaintenance, a.Host)
 		}
 	}
 	for i := range f.Guests {
@@ -288,7 +292,21 @@ func (f *Facts) votes(without string) eligibility.Votes {
 	return all.Without(without)
 }
 
-func (f *Facts) majority(without string) bool { return f.votes(without).HasQuorum() }
+func (f *Facts) majority(without ...string) bool {
+	votes := f.votes("")
+	for _, name := range without {
+		votes = votes.Without(name)
+	}
+	return votes.HasQuorum()
+}
+
+// otherInMaintenance returns the hosts in maintenance, unless m is one: its turn has been checked.
+func (f *Facts) otherInMaintenance(m Member) []string {
+	if slices.Contains(f.inMaintenance, m.Name) {
+		return nil
+	}
+	return slices.Clip(f.inMaintenance)
+}
 
 // spare reports whether one more voter may be lost after the given member. A standby member takes over the vote of one
 // that stays away.
@@ -379,6 +397,11 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 			})
 		case a.Primary.Host != m.Name:
 			left = append(left, a.Guest)
+		case slices.Contains(f.inMaintenance, a.Replica.Host):
+			h.Reasons = append(h.Reasons, health.Reason{
+				Code: GuestStays, Host: m.Name, Text: fmt.Sprintf("guest %s runs there, and its other host %s is in maintenance", a.Guest, a.Replica.Host),
+				Remedy: fmt.Sprintf("end the maintenance of %s first", a.Replica.Host),
+			})
 		case health.CanFailOver(g.Health.State):
 			h.Moves = append(h.Moves, a.Guest)
 			if g.Health.State == health.Mirrored {
@@ -403,6 +426,11 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 	if m.Voter && f.majority("") && !f.majority(m.Name) {
 		h.Reasons = append(h.Reasons, health.Reason{
 			Code: health.NoMajority, Host: m.Name, Text: fmt.Sprintf("without %s there would be no quorum", m.Name), Remedy: "bring the missing voters back first, or add a witness",
+		})
+	} else if away := f.otherInMaintenance(m); len(away) > 0 && m.Voter && f.majority("") && !f.majority(append(away, m.Name)...) {
+		h.Reasons = append(h.Reasons, health.Reason{
+			Code: health.NoMajority, Host: m.Name, Text: fmt.Sprintf("without %s there would be no quorum once %s is off for its maintenance", m.Name, textfmt.Some(away, 3)),
+			Remedy: "end that maintenance first",
 		})
 	}
 	if !m.Responding {

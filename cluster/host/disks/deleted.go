@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -75,4 +76,43 @@ func SetAside(cfg *config.Config, guest string, created uint64) error {
 	_ = CleanMoves(to)
 	_ = volume.SetAside(to, filepath.Base(to))
 	return nil
+}
+
+// Leftover is a folder with the disks or the snapshots of a deleted guest.
+type Leftover struct{ Guest, Dir string }
+
+var leftoverName = regexp.MustCompile(`^(.+)-\d+(?:\.\d+|\.snapshots)?$`)
+
+// Leftovers lists what deleted guests have left on this host.
+func Leftovers(cfg *config.Config) (all []Leftover) {
+	entries, _ := os.ReadDir(deletedDir(cfg)) // there is none until a guest is deleted
+	for _, e := range entries {
+		if m := leftoverName.FindStringSubmatch(e.Name()); m != nil && e.IsDir() {
+			all = append(all, Leftover{m[1], filepath.Join(deletedDir(cfg), e.Name())})
+		}
+	}
+	return all
+}
+
+// Files lists its files, and its links to volumes. Other links lead to an operator's files or devices.
+func (l Leftover) Files() (paths []string) {
+	_ = filepath.WalkDir(l.Dir, func(path string, e fs.DirEntry, err error) error {
+		if _, isVolume := volume.Of(path); err == nil && (isVolume || e.Type().IsRegular()) {
+			paths = append(paths, path)
+		}
+		return nil //nolint:nilerr // it may be removed meanwhile
+	})
+	return paths
+}
+
+// Purge deletes the folder and its volumes.
+func (l Leftover) Purge() error {
+	for _, path := range l.Files() {
+		if _, isVolume := volume.Of(path); isVolume {
+			if err := volume.Remove(path); err != nil {
+				return err
+			}
+		}
+	}
+	return os.RemoveAll(l.Dir)
 }

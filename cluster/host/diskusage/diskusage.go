@@ -106,7 +106,7 @@ func (w *Watch) begin() (running []chan struct{}) {
 }
 
 func (w *Watch) update(p *probe, before measurement) {
-	m := w.measure(before.Name)
+	m := w.measure(before.Name).confirmedBy(before)
 	// A first measurement counts too: until then, a new drive's volumes were unavailable.
 	if m.Name != raftstate.DefaultStorage && (before.Problem != m.Problem || before.ID != m.ID) || len(m.replaced) > len(before.replaced) {
 		defer w.p.Changed()
@@ -158,7 +158,7 @@ func (w *Watch) last() (all []measurement) {
 // Summary is the last result of Measure without the guests and volumes. It does not block.
 func (w *Watch) Summary() (all []hostinfo.Storage) {
 	for _, m := range w.last() {
-		m.Guests, m.Unowned.Volumes = nil, nil
+		m.Guests, m.Unowned.Volumes, m.Deleted = nil, nil, nil
 		all = append(all, m.Storage)
 	}
 	return all
@@ -205,4 +205,13 @@ func (w *Watch) Faults() (all []alarms.Fault) {
 		all = append(all, m.faults...)
 	}
 	return all
+}
+
+// Remeasure makes the next request measure again.
+func (w *Watch) Remeasure() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, p := range w.probes {
+		p.due = time.Time{}
+	}
 }

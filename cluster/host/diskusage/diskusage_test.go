@@ -34,7 +34,7 @@ func TestAlarmsFollowAStorage(t *testing.T) {
 	want := func(when string, codes ...string) {
 		t.Helper()
 		for _, p := range w.probes {
-			p.last = w.measure(p.last.Name)
+			p.last = w.measure(p.last.Name).confirmedBy(w.measure(p.last.Name))
 		}
 		_, _ = w.FindUnowned("bulk")
 		var got []string
@@ -63,6 +63,9 @@ func TestAlarmsFollowAStorage(t *testing.T) {
 		t.Error("the disk still counts as replaced")
 	}
 	cfg.Storage["bulk"] = second
+	if m := w.measure("bulk").confirmedBy(w.probe("bulk").last); m.faults != nil {
+		t.Errorf("one measurement, which may have overlapped a move, raises %v", m.faults)
+	}
 	want("with another path", alarms.DiskMisplaced)
 	cfg.Storage["bulk"] = first
 	a.Spec.NextDiskID = 1

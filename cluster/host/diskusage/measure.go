@@ -23,11 +23,14 @@ import (
 
 type measurement struct {
 	hostinfo.Storage
-	hung     bool
-	dir      string
-	device   uint64
-	faults   []alarms.Fault // of single disks
-	replaced []string       // guests with a disk file that is missing or does not show its generation
+	hung   bool
+	dir    string
+	device uint64
+	faults []alarms.Fault // of single disks
+	// misplaced are faults only if the next measurement finds them too: one can read the spec before a move, and the
+	// files after it.
+	misplaced []alarms.Fault
+	replaced  []string // guests with a disk file that is missing or does not show its generation
 }
 
 func (w *Watch) blank(name string) measurement {
@@ -72,7 +75,18 @@ func (w *Watch) measure(name string) measurement {
 	if name == raftstate.DefaultStorage {
 		m.ImageBytes = space.Used(cfg.LibraryDir())[b.Device]
 	}
+	m.addLeftovers(cfg)
 	m.OtherBytes = m.TotalBytes - min(m.TotalBytes, m.FreeBytes+m.DiskBytes+m.SnapshotBytes+m.ImageBytes)
+	return m
+}
+
+// confirmedBy adds the faults of the misplaced disks that the previous measurement has found too.
+func (m measurement) confirmedBy(before measurement) measurement {
+	for _, f := range m.misplaced {
+		if slices.Contains(before.misplaced, f) {
+			m.faults = append(m.faults, f)
+		}
+	}
 	return m
 }
 
@@ -159,7 +173,7 @@ func (m *measurement) verify(guest string, number int, path string) {
 
 func (m *measurement) misplace(guest string, number int, d raftstate.DiskSpec, where string) {
 	subject := fmt.Sprintf("disk %d of guest %s", number, guest)
-	m.faults = append(m.faults, alarms.Fault{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
+	m.misplaced = append(m.misplaced, alarms.Fault{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
 		"%s is %s instead of %s: when the guest is stopped, run `pollux guest move-disk %s %d %s`",
 		subject, where, d.StorageName(), textfmt.Shell(guest), number, textfmt.Shell(d.StorageName()))})
 }

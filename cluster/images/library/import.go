@@ -42,12 +42,13 @@ const (
 
 // Import converts one image into the disks of a new guest on this host.
 type Import struct {
-	l     *Library
-	image images.Image
-	guest string
-	job   images.ImportJob
-	disks []raftstate.DiskSpec // as planned
-	roots []string             // the directory of each one's named storage, if it has one
+	l       *Library
+	image   images.Image
+	guest   string
+	job     images.ImportJob
+	disks   []raftstate.DiskSpec // as planned
+	sources []images.SourceDisk
+	roots   []string // the directory of each one's named storage, if it has one
 }
 
 // NewImport checks that this host can import an image as a guest. It changes nothing. Without a guest, Plan describes
@@ -95,9 +96,10 @@ func (m *Import) staging() string {
 
 // Plan reads the image's headers and description.
 func (m *Import) Plan(ctx context.Context) (*images.ImportPlan, error) {
+	m.job.FreeBytes = m.leastFree()
 	plan, err := m.run(ctx, "", planTimeout, func(images.ImportReport) {})
 	if err == nil {
-		m.disks, m.roots = plan.Spec.Disks, make([]string, len(plan.Spec.Disks))
+		m.sources, m.disks, m.roots = plan.SourceDisks, plan.Spec.Disks, make([]string, len(plan.Spec.Disks))
 	}
 	return plan, err
 }

@@ -3,6 +3,7 @@ package library
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,7 +32,35 @@ func (m *Import) UseStorage(guestDisks []raftstate.DiskSpec) error {
 			return errdefs.At(raftstate.DiskField(i, "storage"), errdefs.Errorf("disk %d: %w", i, err))
 		}
 	}
-	return m.checkSpace()
+	return cmp.Or(m.checkSpace(), m.checkFits())
+}
+
+// leastFree returns the available space of the fullest storage that the disks go to.
+func (m *Import) leastFree() uint64 {
+	cfg, least := m.l.deps.Config, uint64(math.MaxInt64)
+	for _, d := range cmp.Or(m.job.Options.Spec, &raftstate.Spec{Disks: make([]raftstate.DiskSpec, 1)}).Disks {
+		dir := cfg.GuestsDir()
+		if d.OnNamedStorage() {
+			dir, _ = cfg.StorageDir(d.Storage) // UseStorage reports the error
+		}
+		if b, err := space.Of(dir); dir != "" && err == nil {
+			least = min(least, b.Available())
+		}
+	}
+	return least
+}
+
+// checkFits fails if the data of the disks does not fit on their file systems.
+func (m *Import) checkFits() error {
+	needs := map[uint64]uint64{} // by device
+	for i, disk := range m.sources[:min(len(m.sources), len(m.roots))] {
+		b, err := space.Of(cmp.Or(m.roots[i], m.l.deps.Config.GuestsDir()))
+		needs[b.Device] += disk.DataBytes
+		if err = cmp.Or(err, b.CheckFits(needs[b.Device])); err != nil {
+			return errdefs.At(raftstate.DiskField(i, "storage"), errdefs.Errorf("disk %d does not fit: %w", i, err))
+		}
+	}
+	return nil
 }
 
 // checkSpace fails once a file system that gets a disk is down to its reserve.

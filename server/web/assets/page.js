@@ -5,23 +5,36 @@
 	const body = document.body, main = document.getElementById('main'), live = document.getElementById('live'), notice = document.getElementById('notice');
 	const members = JSON.parse(body.dataset.members || '[]') || [];
 
-	// Times are in the reader's time zone. A page with a zone of its own keeps that, and names it unless it is the reader's.
+	// Times are in the reader's time zone, which the footer names. A page with a zone of its own keeps and names that.
 	const clock = new Intl.DateTimeFormat(undefined, {hour: '2-digit', minute: '2-digit', second: '2-digit'});
 	const hour = new Intl.DateTimeFormat(undefined, {hour: '2-digit', minute: '2-digit'});
 	const day = new Intl.DateTimeFormat(undefined, {day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit'});
 	const year = new Intl.DateTimeFormat(undefined, {day: 'numeric', month: 'short', year: 'numeric', hour: '2-digit', minute: '2-digit'});
 	const dated = {minutes: year, seconds: new Intl.DateTimeFormat(undefined, {day: 'numeric', month: 'short', year: 'numeric', hour: '2-digit', minute: '2-digit', second: '2-digit'})};
 	const zone = clock.resolvedOptions().timeZone;
-	const isReaders = (name) => { try { return new Intl.DateTimeFormat(undefined, {timeZone: name}).resolvedOptions().timeZone === zone; } catch { return false; } };
 	const localize = (root) => {
-		const own = root.querySelector('[data-page-zone]');
-		if (own) { own.hidden = isReaders(own.dataset.pageZone); return; }
+		if (root.querySelector('[data-page-zone]')) return;
 		for (const t of root.querySelectorAll('time[datetime]')) {
 			const at = new Date(t.dateTime), now = new Date();
 			const form = dated[t.dataset.dated] || (at.toDateString() === now.toDateString() ? clock : at.getFullYear() === now.getFullYear() ? day : year);
 			t.title = t.dateTime;
 			t.textContent = form.format(at);
 		}
+		// Headings and choices have no markup. Commands and guests' output stay as they are.
+		for (const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT); texts.nextNode();) {
+			const t = texts.currentNode;
+			if (!t.data.includes(' UTC') || t.parentElement?.closest('code, pre, textarea, time, option:not([value])')) continue;
+			t.data = t.data.replace(/\b(\d{4}-\d\d-\d\d) (\d\d:\d\d(:\d\d)?) UTC\b/g, (all, date, time, seconds) => {
+				const at = new Date(`${date}T${time}Z`);
+				return isNaN(at) ? all : dated[seconds ? 'seconds' : 'minutes'].format(at);
+			});
+		}
+		for (const i of root.querySelectorAll('input[data-instant]')) {
+			const at = new Date(i.dataset.instant);
+			i.setAttribute('value', new Date(at - at.getTimezoneOffset() * 60000).toISOString().slice(0, 16));
+		}
+		for (const i of root.querySelectorAll('input[data-zone]')) i.value = new Date().getTimezoneOffset();
+		for (const i of root.querySelectorAll('input[data-zone-name]')) i.value = zone || '';
 		for (const t of root.querySelectorAll('[data-time]')) t.textContent = hour.format(new Date(t.dataset.time));
 		for (const t of root.querySelectorAll('[data-day]')) t.textContent = new Date(t.dataset.day).toLocaleDateString(undefined, {day: 'numeric', month: 'short'});
 	};
@@ -137,8 +150,7 @@
 
 	localize(document);
 	toEnd(true);
-	for (const i of document.querySelectorAll('input[data-zone]')) i.value = new Date().getTimezoneOffset();
-	for (const i of document.querySelectorAll('input[data-zone-name]')) i.value = zone || '';
+	for (const t of document.querySelectorAll('#zone')) t.textContent = zone || 'of this browser';
 	for (const i of document.querySelectorAll('#readers-zone')) i.value ||= zone || '';
 	const instead = /^#instead-of=(.+)$/.exec(location.hash);
 	if (instead) {

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,11 +46,23 @@ func TestOneTimeZone(t *testing.T) {
 	}
 	at := serve(t, night().WithEvidence("ehr-web", time.Now()).Set("/guests/ris/story", invented.M{"at": invented.Began, "sentences": []string{"On 2026-12-03 02:14:07 UTC it was started."}}))
 	reads("Asia/Kolkata", at+"/guests/ris")
-	is(t, ctx, `/On .*2026.*7.44.07.* it was started/.test(document.body.innerText) && !document.body.innerText.includes('UTC')`)
+	is(t, ctx, `/On .*2026.*7.44.07.* it was started/.test(document.body.innerText) && !document.body.innerText.includes('UTC') && /time zone Asia.(Kolkata|Calcutta)/.test(document.body.innerText)`)
 	reads("Asia/Kolkata", at+"/guests/ehr-web/evidence")
 	is(t, ctx, `document.body.innerText.includes('in the time zone UTC') && [...document.querySelectorAll('main time')].every((t) => t.innerText.endsWith('UTC'))`)
 	reads("UTC", at+"/guests/ehr-web/evidence")
-	is(t, ctx, `!document.body.innerText.includes('in the time zone')`)
+	is(t, ctx, `document.body.innerText.includes('in the time zone UTC')`)
+
+	// The link from an incident selects the same events in any zone, also when the form is sent again.
+	reads("Asia/Kolkata", at+"/events?since=2026-12-03T02:13&until=2026-12-03T02:19&tz=UTC")
+	is(t, ctx, `(f => f.since.value === '2026-12-03T07:43' && f.until.value === '2026-12-03T07:49' && f.tz.value.startsWith('Asia/'))(document.querySelector('main form'))`)
+	for _, p := range shown {
+		reads("Asia/Kolkata", serve(t, p.site())+p.path)
+		is(t, ctx, `document.body.innerText.includes('in the time zone')`)
+		if !strings.HasPrefix(p.name, "manual") && !strings.HasPrefix(p.name, "search") { // the manual has examples
+			is(t, ctx, `!!document.querySelector('[data-page-zone]') || !/\d\d:\d\d UTC/.test(document.querySelector('main').textContent)`)
+		}
+	}
+	reads("UTC", at+"/")
 
 	do(t, ctx, "search", chromedp.SendKeys(chromedp.CSS("header input"), "10.77.1.2"+kb.Enter))
 	is(t, ctx, `!!document.querySelector('.found a[href="/hosts/b"]') && document.querySelector('header input').value === '10.77.1.2'`)

@@ -97,6 +97,24 @@ func Fits(ctx context.Context, dir string, all []Request) error {
 	return nil
 }
 
+// DataBytes returns how much a conversion of an image writes; for a compressed one, its own size. Only if that exceeds
+// free does it read the image to find blocks of zeros.
+func DataBytes(ctx context.Context, image string, o Options, free int64) (int64, error) {
+	s, err := openDisk(image, o)
+	if err != nil {
+		return 0, err
+	}
+	defer s.Close()
+	if s.packed != nil {
+		return min(s.n, s.size), nil
+	}
+	j := newJob(s, &target{}, o)
+	if err := j.mapData(ctx); err != nil {
+		return 0, err
+	}
+	return j.need(ctx, free)
+}
+
 // ErrNoSpace means that an import would not fit. Nothing has been written.
 var ErrNoSpace = errors.New("not enough disk space")
 

@@ -12,7 +12,7 @@ func (s *Site) withAccount(now time.Time) *Site {
 			{"id": "s2", "user": "anna", "way": "password", "from": "10.20.7.31", "at": "b", "begun": now.Add(-9 * time.Hour), "ends": now.Add(3 * time.Hour)},
 			{"id": "s1", "user": "anna", "way": "password", "from": "10.20.7.14", "at": "a", "begun": now.Add(-time.Hour), "ends": now.Add(11 * time.Hour)},
 		},
-	}).Set("/login-policy", M{}).Set("/sessions", []M{
+	}).Set("/deleted-guests", []M{{"guest": "old-pacs", "points": 12, "newest": now.AddDate(0, 0, -9), "bytes": 840 << 30}}).Set("/incidents", M{"incidents": []M{}}).Set("/login-policy", M{}).Set("/sessions", []M{
 		{"id": "s3", "user": "ben", "way": "password", "from": "10.20.7.31", "at": "b", "begun": now.Add(-2 * time.Hour), "ends": now.Add(10 * time.Hour)},
 		{"id": "s4", "user": "carla", "way": "directory", "from": "10.20.7.9", "at": "a", "begun": now.Add(-time.Hour), "ends": now.Add(11 * time.Hour)},
 	}).Set("/session/codes", M{"secret": secret, "uri": "otpauth://totp/Pollux%20ward:anna?secret=" + secret + "&issuer=Pollux%20ward"})

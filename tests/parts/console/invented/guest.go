@@ -66,9 +66,9 @@ func (s *Site) WithPast(now time.Time) *Site {
 		event(4107, 2*time.Minute, "membership", "", "daemon", M{"count": 2, "first": now.Add(-9 * time.Minute), "last": now.Add(-3 * time.Minute), "member": "a", "state": "alive"}),
 		event(4108, time.Minute, "order-outcome", "ehr-web", "user:anna", M{"what": "switchover", "from": "a", "to": "b", "address": "10.0.0.7", "order_id": "5f1c2a9be0d47713", "outcome": "done"}),
 	)).Set("/users", []M{
-		{"name": "anna", "role": "administrator", "created": now.AddDate(0, -8, 0)},
-		{"name": "ben", "role": "operator", "created": now.AddDate(0, -8, 0), "expires": now.AddDate(0, 2, 0)},
-		{"name": "grafana", "role": "viewer", "created": now.AddDate(-1, 0, 0), "expires": now.AddDate(0, 0, -3)},
+		{"name": "anna", "role": "administrator", "logins": []string{"token", "password"}, "created": now.AddDate(0, -8, 0)},
+		{"name": "ben", "role": "operator", "logins": []string{"token", "password", "one-time code"}, "created": now.AddDate(0, -8, 0), "expires": now.AddDate(0, 2, 0)},
+		{"name": "grafana", "role": "viewer", "logins": []string{"token"}, "created": now.AddDate(-1, 0, 0), "expires": now.AddDate(0, 0, -3)},
 	}).withAccount(now)
 }
 
