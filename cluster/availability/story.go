@@ -88,7 +88,12 @@ func (s *StoryInput) incident(e Event) *incident.Incident {
 // nil if there is neither.
 func trigger(before []Event, e Event) *Event {
 	operations := map[string][]string{kindStart: {"start", "create", "resume", "reboot"}, kindStop: {"stop", "suspend", "reboot"}, kindReset: {"reset"}, kindSwitchover: {"switchover"}, kindRestore: {e.text("what")}}[e.Kind]
+	stopped := false
 	for _, o := range slices.Backward(before) {
+		if e.Kind == kindStart && o.Kind == kindStop && !stopped { // a reboot stops the guest first
+			operations, stopped = []string{"reboot"}, true
+			continue
+		}
 		if e.At.Sub(o.At) > maxOperationDelay || o.isTransition() && (e.Kind != kindRestore || o.Kind != kindStop) { // a restore may stop the guest first
 			return nil
 		}

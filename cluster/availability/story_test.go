@@ -67,6 +67,20 @@ func TestStories(t *testing.T) {
 			It is protected: it runs on host b, and host a holds its replica.
 			No action is needed.`,
 		},
+		"a reboot": {
+			[]Event{event(98, "w", kindOperation, "what", "reboot", "by", "user:jane"), event(99, "b", kindStop), event(100, "b", kindStart)}, protected,
+			`On 2026-12-01 01:40:00 UTC guest g was started on host b.
+			user:jane requested this at 2026-12-01 01:38:00 UTC.
+			It is protected: it runs on host b, and host a holds its replica.
+			No action is needed.`,
+		},
+		"an automatic start after a reboot": {
+			[]Event{event(96, "w", kindOperation, "what", "reboot", "by", "user:jane"), event(97, "b", kindStop), event(98, "b", kindStart), event(99, "b", kindStop), event(100, "b", kindStart)}, protected,
+			`On 2026-12-01 01:40:00 UTC guest g was started on host b.
+			Pollux did this automatically, because the guest is meant to run.
+			It is protected: it runs on host b, and host a holds its replica.
+			No action is needed.`,
+		},
 		"an operation": {
 			[]Event{event(99, "w", kindOperation, "what", "switchover", "by", "user:jane"), event(100, "a", kindSwitchover, "role", "replica", "to", "b/1"), event(100, "b", kindSwitchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
