@@ -42,6 +42,29 @@ type Dir interface {
 	Err() error
 }
 
+// Target is a directory for backups.
+type Target interface {
+	Dir
+	// Space returns the available and the total bytes. Both are 0 if the storage has no known limit.
+	Space() (free, total uint64, err error)
+	// MountPoint returns the topmost directory on the same file system, or "" if it is not on one.
+	MountPoint() (string, error)
+	// Stalled returns how long the storage has left a request unanswered.
+	Stalled() time.Duration
+}
+
+// Retainer is a Dir in object storage, which can lock files.
+type Retainer interface {
+	// Retain makes a file undeletable until at least a time. For a file that is still to be renamed, that takes effect
+	// with the rename.
+	Retain(name string, until time.Time) error
+	// CheckRetain returns an error if the storage is not set up for that.
+	CheckRetain() error
+}
+
+// ErrRetained means that a Retainer refuses to delete a file.
+var ErrRetained = errors.New("the storage still locks it")
+
 // File is an *os.File or a file in the helper.
 type File interface {
 	fs.File
@@ -77,6 +100,9 @@ func (d localDir) OpenFile(name string, flag int, perm fs.FileMode) (File, error
 
 // SyncDir makes a directory's entries durable, if the file system supports that.
 func SyncDir(root Dir, name string) error {
+	if _, isObjectStore := root.(Retainer); isObjectStore { // it has no directories
+		return root.Err()
+	}
 	dir, err := root.Open(name)
 	if err != nil {
 		return err
@@ -95,10 +121,13 @@ func SameFile(a, b fs.FileInfo) bool {
 
 // Flock is flock(2).
 func Flock(f File, how int) error {
-	if f, ok := f.(*os.File); ok {
+	switch f := f.(type) {
+	case *os.File:
 		return unix.Flock(int(f.Fd()), how)
+	case *remoteFile:
+		return f.do(request{Op: opFlock, Flag: how})
 	}
-	return f.(*remoteFile).do(request{Op: opFlock, Flag: how})
+	return errors.ErrUnsupported
 }
 
 // Fadvise is posix_fadvise(2). It is only advice, so errors are ignored.
@@ -108,6 +137,10 @@ func Fadvise(f File, offset, length int64, advice int) {
 		_ = unix.Fadvise(int(f.Fd()), offset, length, advice)
 	case *remoteFile:
 		_ = f.do(request{Op: opFadvise, Offset: offset, Length: length, Flag: advice})
+	case interface{ DropCache() }:
+		if advice == unix.FADV_DONTNEED {
+			f.DropCache()
+		}
 	}
 }
 

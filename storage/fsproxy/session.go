@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pollux-ha/pollux/storage/hostfile"
@@ -29,11 +30,12 @@ var (
 
 // session is the client's side of a connection.
 type session struct {
-	ctx       context.Context
-	path      string
-	unwatch   func() bool
-	drained   chan struct{} // closed when the helper has cleaned up after a failure
-	readahead readahead
+	ctx          context.Context
+	path         string
+	unwatch      func() bool
+	drained      chan struct{} // closed when the helper has cleaned up after a failure
+	readahead    readahead
+	pendingSince atomic.Pointer[time.Time] // of the operation in progress
 
 	mu      sync.Mutex // held during an operation
 	codec   *codec
@@ -91,6 +93,8 @@ func (s *session) call(q request, out, in []byte) (r response, err error) {
 	if s.handles == 0 && q.Op != opAttach {
 		return r, &fs.PathError{Op: string(q.Op), Path: s.path, Err: fs.ErrClosed}
 	}
+	s.pendingSince.Store(new(time.Now()))
+	defer s.pendingSince.Store(nil)
 	if err := s.roundTrip(&q, &r, out, in); err != nil {
 		s.fail(err)
 		return response{}, s.err
@@ -106,6 +110,14 @@ func (s *session) call(q request, out, in []byte) (r response, err error) {
 		s.codec.conn.Close()
 	}
 	return r, err
+}
+
+// Stalled returns how long the current operation has been waiting for its response.
+func (s *session) Stalled() time.Duration {
+	if since := s.pendingSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
 }
 
 func (s *session) roundTrip(q *request, r *response, out, in []byte) error {
