@@ -13,6 +13,10 @@ type (
 	BackupPolicy = backupplan.Policy
 	// BackupPolicyStatus is a policy with the guests that follow it.
 	BackupPolicyStatus = backupplan.PolicyStatus
+	// BackupCost estimates the space that a plan or policy takes.
+	BackupCost = backupplan.Cost
+	// BackupSpace is the space of a plan's file system.
+	BackupSpace = backupplan.Space
 	// RetentionEffect is what a change does to existing backups.
 	RetentionEffect = backupplan.RetentionEffect
 )
@@ -33,6 +37,8 @@ type SetBackupPolicyRequest struct {
 // BackupPolicyChange is the result of setting or removing a policy.
 type BackupPolicyChange struct {
 	Guests []string `json:"guests"` // that follow it afterwards
+	// Cost is the estimate for these guests together.
+	Cost *BackupCost `json:"cost,omitempty"`
 	RetentionEffect
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 )
 
@@ -22,6 +23,20 @@ type ScanRequest struct {
 	Directory string `json:"directory"` // holds images, or the series folders of a backup plan
 	Operator  string `json:"operator,omitempty"`
 	DryRun    bool   `json:"dry_run,omitempty"`
+}
+
+// StoredGuest is a guest that has backups in a directory.
+type StoredGuest = backupplan.StoredGuest
+
+// StoredGuests is the response to GET /api/v1/stored-guests.
+type StoredGuests struct {
+	Guests   []StoredGuest `json:"guests"` // the most important first
+	Warnings []string      `json:"warnings,omitempty"`
+}
+
+// StoredGuests lists the guests that have backups in a directory on any host. They need not exist.
+func (c *Client) StoredGuests(ctx context.Context, directory string) (*StoredGuests, error) {
+	return call[StoredGuests](ctx, c, http.MethodGet, "/stored-guests?directory="+url.QueryEscape(directory), nil)
 }
 
 // RestorePoints lists the restore points of a guest, including those on unreachable hosts.

@@ -84,7 +84,7 @@ func TestBackupAndHardware(t *testing.T) {
 			t.Fatalf("%+v, %v", is, err)
 		}
 		for n := range s.Disks {
-			c, err := backupstore.Open(filepath.Join(dir, fmt.Sprintf("g-disk%d.%d.qcow2", n, i+1)), encryption.Keys{})
+			c, err := backupstore.Open(filepath.Join(dir, fmt.Sprintf("g-disk%d.%d.index", n, i+1)), encryption.Keys{})
 			if err != nil {
 				t.Fatal(err)
 			}

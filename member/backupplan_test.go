@@ -11,6 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore/backupstoretest"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
@@ -121,7 +123,8 @@ func TestBackupPlan(t *testing.T) {
 	p.ok(nil, os.Mkdir(p.dir, 0o700))
 	p.run()
 	first := p.made("0001", 1)
-	if info, err := os.Stat(first.Directory + "/g-disk0.1.qcow2"); err != nil || first.Bytes != info.Size() || first.Host != "b" || !first.Planned || !first.Checked || first.Seconds <= 0 {
+	index := backupstoretest.Must(os.Stat(first.Directory + "/g-disk0.1.index"))
+	if info, err := os.Stat(backupstoretest.Pack(t, first.Directory, "g-disk0", 1)); err != nil || first.Bytes != index.Size()+info.Size() || first.Host != "b" || !first.Planned || !first.Checked || first.Seconds <= 0 {
 		t.Errorf("%+v, %v", first, err)
 	}
 	p.alarms()
@@ -160,18 +163,16 @@ func TestBackupPlan(t *testing.T) {
 	}
 	folders("the first series is deleted", kept.Directory, rots.Directory)
 
-	// What the next backup builds on is damaged. That series stands for no backup, and the other host begins a new one.
-	image, err := os.OpenFile(rots.Directory+"/g-disk0.1.qcow2", os.O_WRONLY, 0)
-	p.ok(nil, err)
-	p.ok(image.WriteAt([]byte("rot"), backupstore.ClusterBytes))
-	p.ok(nil, image.Close())
+	// What the next backup builds on is damaged. That backup does not count, and the next one replaces the data.
+	backupstoretest.Damage(t, rots.Directory, "g-disk0", 1)
 	p.run()
-	last := p.made("0004", 1)
-	folders("nothing more is deleted", kept.Directory, rots.Directory, last.Directory)
+	last := p.made("0003", 2)
+	folders("nothing more is deleted", kept.Directory, last.Directory)
+	p.w.points(restorepoint.Good, restorepoint.Good, restorepoint.Damaged, restorepoint.Good)
 	p.b.eventually("the event log has it all", func() bool {
 		log, err := os.ReadFile(p.b.cfg.EventLog())
 		text := string(log)
-		return err == nil && strings.Count(text, `"outcome":"deleting"`) == 2 && strings.Count(text, `"outcome":"whole"`) == 5 && strings.Contains(text, "g-disk0.1.qcow2: it is damaged")
+		return err == nil && strings.Count(text, `"outcome":"deleting"`) == 2 && strings.Count(text, `"outcome":"whole"`) == 5 && strings.Contains(text, "g-disk0.1.index: g-disk0.packs/1-")
 	})
 
 	p.ok(p.w.client.RemoveBackupPlan(ctx, "g", console.BackupOrder{}))

@@ -14,7 +14,7 @@ func (p *planned) retains(want ...string) (points []console.RestorePoint) {
 	p.Helper()
 	p.w.eventually("retention is "+strings.Join(want, " | "), func() bool {
 		list, err := p.w.client.RestorePoints(p.Context(), "g")
-		if files, _ := filepath.Glob(p.dir + "/*/g-disk0.*"); err != nil || len(files) != len(want) {
+		if files, _ := filepath.Glob(p.dir + "/*/g-disk0.*.index*"); err != nil || len(files) != len(want) {
 			return false
 		}
 		points = list.Points

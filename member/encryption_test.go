@@ -153,7 +153,7 @@ func TestBackupsContinueBesideALockedChain(t *testing.T) {
 	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: plan}))
 	backUp := func(folder string, number int) { t.Helper(); p.run(); p.made(folder, number) }
 	backUp("0001", 1)
-	images, _ := filepath.Glob(p.dir + "/*/g-disk0.*")
+	images, _ := filepath.Glob(p.dir + "/*/g-disk0.*.index*")
 	lost, _ := encryption.Parse(encryption.NewKey())
 	var locked bytes.Buffer
 	p.ok(nil, lost.Public()[0].Write(&locked, func(io.Writer) error { return nil }))
@@ -169,7 +169,7 @@ func TestBackupsContinueBesideALockedChain(t *testing.T) {
 	backUp("0002", 2)
 	backUp("0003", 1)
 	p.w.eventually("the locked chain and the newest remain", func() bool {
-		left, _ := filepath.Glob(p.dir + "/*/g-disk0.*")
+		left, _ := filepath.Glob(p.dir + "/*/g-disk0.*.index*")
 		return len(left) == 2 && left[0] == images[0]+".age"
 	})
 	if b := p.sees("the plan", func(b *console.Backups) bool { return b.Plan != nil }); b.Undeleted != "" {

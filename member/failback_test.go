@@ -126,7 +126,7 @@ func TestFailingBackSendsWhatDiffers(t *testing.T) {
 	north.ok(north.client.RemoveSite(ctx, "there", console.SiteOrder{}))
 	north.ok(north.client.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}))
 	north.eventually("the disks are put aside", func() bool { _, err := os.Stat(north.cfg.GuestDir("g")); return err != nil })
-	own, _ := filepath.Glob(filepath.Join(north.plans, "g.0002.*", "g-disk0.1.qcow2"))
+	own, _ := filepath.Glob(filepath.Join(north.plans, "g.0002.*", "g-disk0.packs", "1-*-0"))
 	rotten, err := os.ReadFile(own[0])
 	north.ok(nil, err)
 	rand.Read(rotten[9*MiB:][:3*MiB])

@@ -101,7 +101,7 @@ func (v *victim) check() {
 	}
 	for why, points := range map[string]map[string]console.RestorePoint{"locked": v.locked, "held": v.held} {
 		for _, p := range points {
-			if images, _ := filepath.Glob(p.Directory + "/g-disk0.*"); !listed[p.ID] || len(images) < p.Number {
+			if images, _ := filepath.Glob(p.Directory + "/g-disk0.[0-9]*"); !listed[p.ID] || len(images) < p.Number {
 				v.t.Fatalf("%s was %s; listed: %t, images: %v", p.Label(), why, listed[p.ID], images)
 			}
 		}

@@ -30,7 +30,7 @@ func TestABackupIsUnavailableDuringAnOutage(t *testing.T) {
 	a.ok(nil, os.WriteFile(filepath.Join(a.cfg.GuestDir("g"), "disk0.raw"), append([]byte("chart"), make([]byte, 1<<20-5)...), 0o600))
 
 	server.Break(func(c shim.Call) syscall.Errno {
-		if c.Kind == 0 && strings.HasSuffix(c.Name, ".qcow2") && c.Off == 1<<16 { // the disk's data
+		if c.Kind == 0 && strings.HasPrefix(filepath.Base(c.Name), "1-") { // the disk's data
 			return syscall.EHOSTDOWN
 		}
 		return 0

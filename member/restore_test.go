@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore/backupstoretest"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/ipc"
@@ -159,10 +160,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	a.diskHolds("g", "stopped")
 
 	// Damage is found before anything is given up.
-	image := filepath.Join(dir, "g-disk0.2.qcow2")
-	data, err := os.ReadFile(image)
-	check(err)
-	check(os.WriteFile(image, bytes.Replace(data, []byte("disk 0 of a"), []byte("disk 0 of x"), 1), 0o600))
+	backupstoretest.Damage(t, dir, "g-disk0", 2)
 	begun, err := c.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Backup: 2, Confirm: "g"})
 	check(err)
 	if why := w.ends(begun.ID); !strings.Contains(why, "damaged") || !strings.Contains(why, "nothing was changed") {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore/backupstoretest"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/console"
@@ -45,10 +45,7 @@ func TestRetentionKeepsTheLastGoodSeries(t *testing.T) {
 	p.run()
 	rots := p.made("0002", 1)
 	oldest := p.w.points(good, good)[0]
-	image, err := os.OpenFile(rots.Directory+"/g-disk0.1.qcow2", os.O_WRONLY, 0)
-	p.ok(nil, err)
-	p.ok(image.WriteAt([]byte("rot"), backupstore.ClusterBytes))
-	p.ok(nil, image.Close())
+	backupstoretest.Damage(t, rots.Directory, "g-disk0", 1)
 	plan.Keep = 3
 	p.ok(p.set(plan))
 	p.run()
@@ -63,10 +60,7 @@ func TestRetentionKeepsTheLastGoodSeries(t *testing.T) {
 	// A restore that runs into damage reports it, and the next one does not fall back by itself.
 	p.ok(p.w.client.RemoveBackupPlan(t.Context(), "g", console.BackupOrder{}))
 	points := p.w.points(good, good, good)
-	image, err = os.OpenFile(points[2].Directory+"/g-disk0.1.qcow2", os.O_WRONLY, 0)
-	p.ok(nil, err)
-	p.ok(image.WriteAt([]byte("rot"), backupstore.ClusterBytes))
-	p.ok(nil, image.Close())
+	backupstoretest.Damage(t, points[2].Directory, "g-disk0", 1)
 	request := console.RestoreRequest{Directory: p.dir, As: "x"}
 	begun, err := p.w.client.Restore(t.Context(), "g", request)
 	if err != nil || begun.Point != points[2].ID || !strings.Contains(p.w.ends(begun.ID), "damaged") {
@@ -102,7 +96,7 @@ func TestVanishedBackupsOfAStoppedGuest(t *testing.T) {
 		p.ok(p.w.client.ScanBackups(t.Context(), "g", console.ScanRequest{Directory: p.dir}))
 	}
 	p.run()
-	first := p.made("0001", 1).Directory + "/g-disk0.1.qcow2"
+	first := p.made("0001", 1).Directory + "/g-disk0.1.index"
 	rename(first, first+".locked")
 	replacement := p.made("0002", 1).Directory
 	p.w.siteAlarm(alarms.RestorePointMissing, "/g.0001.")
@@ -132,10 +126,9 @@ func TestNoBackupBuildsOnListedDamage(t *testing.T) {
 	}
 	backUp(a.plans)
 	a.points(restorepoint.Good)
-	image, err := os.ReadFile(a.plans + "/g-disk0.1.qcow2")
-	a.ok(nil, err)
-	image[backupstore.ClusterBytes]++
-	a.ok(nil, os.WriteFile(a.depot+"/g-disk0.1.qcow2", image, 0o600))
+	a.ok(nil, os.CopyFS(a.depot, os.DirFS(a.plans)))
+	backupstoretest.Damage(t, a.depot, "g-disk0", 1)
+	a.ok(nil, os.RemoveAll(a.depot+"/.pollux-verified"))
 	a.ok(nil, os.WriteFile(a.depot+"/.pollux-verified", nil, 0o600))
 	a.ok(a.client.ScanBackups(ctx, "g", console.ScanRequest{Directory: a.depot}))
 	a.siteAlarm(alarms.RestorePointDamaged, a.depot)

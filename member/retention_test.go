@@ -110,7 +110,7 @@ func TestLocksSurviveAnotherPath(t *testing.T) {
 		backUp(after, 0)
 		return !slices.ContainsFunc(s.listed(), func(p console.RestorePoint) bool { return strings.Contains(p.Directory, "/g.0002.") })
 	})
-	if images, _ := filepath.Glob(after + "/g.0001.*/*.qcow2"); len(images) != 1 {
+	if images, _ := filepath.Glob(after + "/g.0001.*/*.index"); len(images) != 1 {
 		t.Errorf("the locked backup has the images %v", images)
 	}
 }

@@ -19,6 +19,7 @@ const (
 	BackupOverdue   = "backup-overdue"   // a guest's scheduled backup is overdue
 	BackupFailed    = "backup-failed"    // attempts keep failing
 	BackupHost      = "backup-host"      // the host that the plan is pinned to has no copy of the guest
+	BackupSpace     = "backup-space"     // the target is nearly full
 	BackupUndeleted = "backup-undeleted" // old backups cannot be deleted
 
 	RestorePointUnreadable = "restore-point-unreadable" // its storage returns errors
@@ -138,6 +139,7 @@ var kinds = map[string]kind{
 	BackupOverdue:   {Warning, "a-backup-is-overdue-or-fails"},
 	BackupFailed:    {Warning, "a-backup-is-overdue-or-fails"},
 	BackupHost:      {Warning, "a-backup-plans-host-has-no-copy"},
+	BackupSpace:     {Warning, "a-backup-is-overdue-or-fails"},
 	BackupUndeleted: {Warning, "a-backup-is-overdue-or-fails"},
 
 	RestorePointUnreadable: {Warning, "a-restore-point-is-unreadable"},

@@ -61,6 +61,9 @@ type Config struct {
 	// Storage maps the storage names of guests' disks to this host's directories.
 	Storage map[string]string `toml:"storage"`
 
+	// S3 has the buckets that backups may be stored in.
+	S3 Buckets `toml:"s3,omitempty"`
+
 	// Firmware locates OVMF on this host. The defaults are the paths of Debian's ovmf package.
 	Firmware Firmware `toml:"firmware"`
 
@@ -370,7 +373,7 @@ func (c Config) Validate() error {
 		"timeouts.raft_lease = %q must be between 5ms and raft_heartbeat (%v)", t.RaftLease, t.RaftHeartbeat)
 	need(t.Silence == 0 || t.StreamHeartbeat == 0 || t.Silence >= 2*t.StreamHeartbeat,
 		"timeouts.silence = %q must be at least twice stream_heartbeat (%v)", t.Silence, t.StreamHeartbeat)
-	errs = append(errs, c.validatePorts(), c.validateAPI(), c.validateStorage(), c.Files.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate(), c.Placement.validate())
+	errs = append(errs, c.validatePorts(), c.validateAPI(), c.validateStorage(), c.Files.validate(), c.S3.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate(), c.Placement.validate())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

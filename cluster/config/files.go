@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/pollux-ha/pollux/internal/names"
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 	"github.com/pollux-ha/pollux/storage/hostfile"
+	"github.com/pollux-ha/pollux/storage/s3dir"
 )
 
 // Files restricts which of this machine's files may be named when guests are created and managed.
@@ -58,6 +60,9 @@ func (c Config) BootFiles(guest string, byUser bool) hostfile.Rules {
 			closed = append(closed, part.SecretsFile)
 		}
 	}
+	for _, store := range c.S3 {
+		closed = append(closed, store.CredentialsFile)
+	}
 	return hostfile.Rules{Dirs: c.Files.Boot, Public: byUser, State: c.StateDir, Own: c.GuestDir(guest), Closed: closed}
 }
 
@@ -68,8 +73,22 @@ func (c Config) DumpTargets() hostfile.Targets {
 
 // OpenTarget opens a directory of backups or site copies. The daemon must not access one in any other way: its file
 // server may hang.
-func (c Config) OpenTarget(ctx context.Context, path string) (*fsproxy.Remote, error) {
-	return fsproxy.Open(ctx, c.DumpTargets(), path)
+func (c Config) OpenTarget(ctx context.Context, path string) (fsproxy.Target, error) {
+	if !names.IsObjectPath(path) {
+		return asTarget(fsproxy.Open(ctx, c.DumpTargets(), path))
+	}
+	store, prefix, err := c.S3.Find(path)
+	if err != nil {
+		return nil, err
+	}
+	return asTarget(s3dir.Open(ctx, store, prefix))
+}
+
+func asTarget(dir fsproxy.Target, err error) (fsproxy.Target, error) {
+	if err != nil {
+		return nil, err
+	}
+	return dir, nil
 }
 
 // LibraryDir has this host's copies of library images.

@@ -53,6 +53,7 @@ func (d *Daemon) calls() []call {
 		{consoles.ScreenCall, everyMember, d.guests.Consoles.AnswerScreen},
 		{"hold", everyMember, d.guests.Hosts.AnswerCapacity},
 		{backupjobs.DirectoryCall, everyMember, d.guests.Backups.AnswerDirectory},
+		{backupjobs.SurveyCall, everyMember, d.guests.Backups.AnswerSurvey},
 		{backupjobs.MountCall, everyMember, d.guests.Backups.AnswerMount},
 		{"survey", everyMember, d.preflight.Answer},
 		{support.Call, everyMember, d.answerSupport},

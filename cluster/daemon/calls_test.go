@@ -66,6 +66,7 @@ var asked = map[string]string{
 	"series":    "host witness", // what it knows of the load of a guest or a host
 
 	"backup-directory": "host witness", // whether it can have backups there
+	"backup-survey":    "host witness", // its free space, and the guests with backups in it
 	"backup-mount":     "host witness", // where that directory is mounted
 
 	"stop-task": "host witness", // an operator stops an operation that the called member has accepted

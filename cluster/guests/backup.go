@@ -20,8 +20,11 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	if len(backupplan.Sources(&a)) == 0 {
 		return "", fmt.Errorf("%w: the guest is about to start: wait until it runs, or stop it", errdefs.ErrRefused)
 	}
-	if err := backupplan.CheckDirectory(dir); err != nil {
+	if err := backupplan.CheckTarget(dir); err != nil {
 		return "", fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	if err := c.p.Node.CheckLevel(backupplan.TargetLevel(dir)); err != nil {
+		return "", err
 	}
 	if !a.Spec.HasWritableDisk() {
 		return "", fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)

@@ -94,7 +94,7 @@ func (r *Restores) pointsIn(ctx context.Context, p *Plan, w RestoreOptions, a ra
 // The warnings name hosts that can't read the directory.
 func (r *Restores) Import(ctx context.Context, guest, dir, operator string, dryRun bool) (warnings []string, err error) {
 	o := diskjobs.Request{Kind: diskjobs.Import, Guest: guest, From: diskjobs.Origin{Guest: guest, Directory: dir}, Operator: operations.Name(operator)}
-	if err := backupplan.CheckDirectory(dir); err != nil {
+	if err := backupplan.CheckTarget(dir); err != nil {
 		return nil, refuse(err)
 	}
 	if err := o.Check(); err != nil {

@@ -166,10 +166,24 @@ type Record struct {
 	// Series is that of the last copy that arrived, and Listed the Version of the restore points that were last fetched.
 	Series string `json:"series,omitempty"`
 	Listed string `json:"listed,omitempty"`
+	// Base is the last copy that arrived, if it was made of a packed backup and its series can be continued.
+	Base *Base `json:"base,omitempty"`
 	// Renewed is the time of the last backup for which damage at the site has triggered a new series.
 	Renewed time.Time `json:"renewed,omitzero"`
 	// Created identifies the guest that was sent, among guests of the same name.
 	Created uint64 `json:"created,omitempty"`
+}
+
+// Base is a packed backup that the other site has as a set of qcow2 images. The next copy has the changes since then.
+type Base struct {
+	// Directory, Number and Point identify the backup.
+	Directory string `json:"directory"`
+	Number    int    `json:"number"`
+	Point     string `json:"point"`
+	// Series and Position identify the copy, and Sums has the root checksum of each disk's image.
+	Series   string            `json:"series"`
+	Position int               `json:"position"`
+	Sums     map[string][]byte `json:"sums"`
 }
 
 // RecordName returns the name of the document for a guest's copy.

@@ -25,8 +25,8 @@ func (p *app) backupCommand() *cobra.Command {
 		p.backupOperationCommand("remove NAME", "Remove a backup plan; existing backups are kept", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: backup plan removed; its backups remain in %s", name, cmp.Or(b.Plan, &console.BackupPlan{}).Directory)
 		}))
-	cmd := commandGroup("backup", "Schedule, list and stop backups", `To create a single backup, use "pollux guest backup".`,
-		plan, p.backupPolicyCommand(), p.backupListCommand(),
+	cmd := commandGroup("backup", "Schedule, list, stop and restore backups", `To create a single backup, use "pollux guest backup".`,
+		plan, p.backupPolicyCommand(), p.backupListCommand(), p.backupRestoreCommand(),
 		p.backupOperationCommand("stop NAME", "Cancel a running backup", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: %s is stopping the backup", name, cmp.Or(b.Running, &backupplan.Running{}).Host)
 		}))
@@ -44,9 +44,9 @@ func (p *app) backupPlanSetCommand() *cobra.Command {
 other is down. Failed backups are retried and missed backups are caught up. An alarm is raised if backups keep failing
 or are overdue.
 
-DIRECTORY must exist on both hosts unless --host is set. Each backup chain gets a subdirectory, with one full backup
-followed by incremental backups. An old chain is deleted once the newer chains contain --keep backups, except
-for what --keep-hourly to --keep-yearly retain. The plan takes precedence over backup policies.`,
+DIRECTORY must exist on both hosts unless --host is set. After the first backup, only changes are copied. A backup is
+deleted once --keep newer ones exist, unless --keep-hourly to --keep-yearly retain it. The plan takes precedence over
+backup policies.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,6 +67,7 @@ for what --keep-hourly to --keep-yearly retain. The plan takes precedence over b
 			return p.respond(cmd, b, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
 				fmt.Fprintf(w, "guest %s is backed up to %s %s; next backup: %s\n", textfmt.Text(args[0]), textfmt.Text(r.Directory), textfmt.Text(planText(&r.BackupPlan)), minuteText(b.Next))
+				showCost(cmd, w, b.Cost)
 				if b.Change != nil {
 					showRetentionEffect(cmd, w, *b.Change)
 				}
@@ -84,11 +85,11 @@ for what --keep-hourly to --keep-yearly retain. The plan takes precedence over b
 // Call it after keepOmitted.
 func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) func(kept bool) error {
 	var overdue time.Duration
-	f.StringVar(&r.Directory, "to", "", "target directory, preferably on shared storage mounted on both hosts")
+	f.StringVar(&r.Directory, "to", "", "target directory, preferably on shared storage mounted on both hosts, or s3:NAME/PREFIX")
 	f.StringVar(&r.When, "when", "", "schedule, e.g. "+schedule.Forms)
 	f.StringVar(&r.Zone, "zone", "", "time zone for --when, e.g. Europe/Berlin (default: local)")
 	f.IntVar(&r.Keep, "keep", backupplan.DefaultKeep, "retention: number of recent backups that can always be restored")
-	f.IntVar(&r.FullEvery, "full-every", backupplan.DefaultFullEvery, "number of backups per chain: one full, the rest incremental")
+	f.IntVar(&r.FullEvery, "full-every", 0, "begin an independent chain with a full backup after this many backups; 0: never")
 	f.BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
 	f.BoolVar(&r.AllowUnencrypted, "allow-unencrypted", false, "back up with encryption off although earlier backups were encrypted")
 	f.BoolVar(&r.Check, "check", false, "verify each backup and the backups it depends on")
@@ -101,8 +102,8 @@ func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) fun
 		if r.Directory == "" || r.When == "" {
 			return usagef("--to DIRECTORY and --when are required; a schedule looks like %s", schedule.Forms)
 		}
-		if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API would treat 0 as the default
-			return usagef("--keep and --full-every must be at least 1, and --overdue-after at least 1s")
+		if r.Keep < 1 || overdue < time.Second { // the API would treat 0 as the default
+			return usagef("--keep must be at least 1, and --overdue-after at least 1s")
 		}
 		if !kept && !f.Changed("keep") {
 			r.Keep = 0 // so that the default does not silently replace a longer retention
@@ -129,6 +130,25 @@ func calendarFlags(f *pflag.FlagSet, c *backupplan.Calendar) {
 
 func planText(p *console.BackupPlan) string {
 	return fmt.Sprintf("%s (%s), keeping %d%s", p.When, p.Zone, cmp.Or(p.Keep, backupplan.DefaultKeep), p.CalendarText()+p.LockText())
+}
+
+// showCost prints the estimate for a plan or policy. c may be nil.
+func showCost(cmd *cobra.Command, w io.Writer, c *console.BackupCost) {
+	if c == nil {
+		return
+	}
+	basis := "assumed"
+	if c.Measured {
+		basis = "measured"
+	}
+	size := func(n int64) string { return bytesText(uint64(n)) }
+	fmt.Fprintf(w, "estimated space: up to %s, for %s of data and %s of changes a day (%s)", size(c.Bytes), size(c.FullBytes), size(c.DailyBytes), basis)
+	if c.FreeBytes != nil {
+		fmt.Fprintf(w, "; %s are free", size(*c.FreeBytes))
+	}
+	if fmt.Fprintln(w); !c.Fits() {
+		warn(cmd, []string{"the backups may not fit: shorten the retention or the lock, or add space"})
+	}
 }
 
 // minuteText formats a time to the minute, in the local time zone.
@@ -179,11 +199,11 @@ func (p *app) backupPlanRunCommand() *cobra.Command {
 // cause.
 func awaitPlannedBackup(ctx context.Context, c *console.Client, name string, before *console.Backups) (*console.Backups, error) {
 	// An earlier backup that was missing may reappear as the last one.
-	began := time.Now().Add(-time.Second)
+	began, state := time.Now().Add(-time.Second), "the backup is still running"
 	for {
 		select {
 		case <-ctx.Done():
-			return nil, &exitError{exitTimeout, errors.New("the backup is still running: see `pollux backup list`")}
+			return nil, &exitError{exitTimeout, errors.New(state + ": see `pollux backup list`")}
 		case <-time.After(backupPollInterval):
 		}
 		g, err := c.Guest(ctx, name)
@@ -200,6 +220,10 @@ func awaitPlannedBackup(ctx context.Context, c *console.Client, name string, bef
 			return nil, fmt.Errorf("backup failed on %s and will be retried at %s: %s", b.Failure.Host, minuteText(b.Next), b.Failure.Error)
 		case !b.Wanted:
 			return nil, errors.New("the backup is damaged, was stopped, or its plan was removed: see `pollux alarm list`")
+		case b.Waiting != "":
+			state = "the backup has not begun, because " + b.Waiting
+		default:
+			state = "the backup is still running"
 		}
 	}
 }
@@ -249,6 +273,8 @@ func (b *guestBackups) row() []string {
 		now = "verifying on " + r.Host
 	case r != nil:
 		now = fmt.Sprintf("%s has copied %s of %s", r.Host, bytesText(uint64(r.Bytes)), bytesText(uint64(r.Of)))
+	case b.Waiting != "":
+		now = "waiting: " + b.Waiting
 	case b.Failure != nil:
 		now += fmt.Sprintf("; failed on %s: %s", b.Failure.Host, b.Failure.Error)
 	}

@@ -61,6 +61,7 @@ For an existing policy, omitted settings stay.`,
 		return p.respond(cmd, c, err, func(w io.Writer) {
 			markDryRun(w, r.DryRun)
 			fmt.Fprintf(w, "policy %s backs up %s to %s %s\nguests: %s\n", r.Name, r.Scope(), textfmt.Text(r.Plan.Directory), textfmt.Text(planText(&r.Plan)), cmp.Or(textfmt.Some(c.Guests, 8), "none yet"))
+			showCost(cmd, w, c.Cost)
 			showRetentionEffect(cmd, w, c.RetentionEffect)
 		})
 	}

@@ -69,7 +69,7 @@ image cannot be restored.`,
 				}
 			}
 			if bad > 0 {
-				return fmt.Errorf("%d of %d images failed verification: write the next backup to an empty directory", bad, len(images))
+				return fmt.Errorf("%d of %d images failed verification: take a new backup, and check the storage", bad, len(images))
 			}
 			return locked
 		},

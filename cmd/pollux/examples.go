@@ -31,6 +31,7 @@ var examples = map[string][]string{
 	"backup plan set":     {`pollux backup plan set ehr --to /backup/pollux --when "daily 02:00" --zone Europe/Berlin --keep 14`},
 	"backup plan run":     {"pollux backup plan run ehr"},
 	"backup plan remove":  {"pollux backup plan remove ehr"},
+	"backup restore":      {"pollux backup restore --all --from s3:vault/pollux --start", "pollux backup restore sql ehr --from /backup/pollux --dry-run"},
 	"backup stop":         {"pollux backup stop ehr"},
 	"bench":               {"pollux bench --only P1,P4 --quick"},
 	"cert confirm":        {"scp root@a:/var/lib/pollux/pki/ca.key /media/safe/", "pollux cert confirm /media/safe/ca.key"},

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/names"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
@@ -40,7 +41,7 @@ func (p *app) guestBackupCommand() *cobra.Command {
 file systems; otherwise the backup is crash-consistent. The backup runs on the replica's host if there is one. DIRECTORY
 is an absolute path that must exist on that host.
 
-The first backup in a directory is a full backup (NAME-disk0.1.qcow2 and so on), and later ones are incremental. Verify
+The first backup in a directory is a full backup (NAME-disk0.1.index and so on), and later ones are incremental. Verify
 them with "pollux disk check DIRECTORY". Without --to, "pollux guest backup NAME DIRECTORY" writes a full backup as raw
 files (NAME-disk0.raw and so on).`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -58,7 +59,7 @@ files (NAME-disk0.raw and so on).`,
 			if !r.Series {
 				r.Directory = args[1]
 			}
-			if filepath.IsAbs(r.Directory) {
+			if filepath.IsAbs(r.Directory) || names.IsObjectPath(r.Directory) {
 				r.Directory = filepath.Clean(r.Directory) // shell completion appends a slash
 			}
 			begun, err := p.client().Backup(ctx, name, r)
@@ -91,7 +92,7 @@ files (NAME-disk0.raw and so on).`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "target directory, the storage of the backup chain")
+	cmd.Flags().StringVar(&to, "to", "", "target directory, or s3:NAME/PREFIX")
 	cmd.Flags().StringVar(&r.Host, "host", "", "host of the guest that reads its disk copy and writes the files")
 	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
 	cmd.Flags().BoolVar(&r.AllowUnencrypted, "allow-unencrypted", false, "back up with encryption off although earlier backups were encrypted")

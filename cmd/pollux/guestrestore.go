@@ -94,7 +94,7 @@ If guest NAME does not exist, it is recreated from the backup with its original 
 			return p.restore(cmd, args[0], &r, p.client().Restore)
 		},
 	}
-	cmd.Flags().StringVar(&r.Directory, "from", "", "directory of a backup chain or backup plan on a host")
+	cmd.Flags().StringVar(&r.Directory, "from", "", "directory of a backup chain or backup plan on a host, or s3:NAME/PREFIX")
 	cmd.Flags().StringVar(&at, "at", "", "restore the newest point up to this time, e.g. \"2026-12-24 18:30\"")
 	cmd.Flags().BoolVar(&r.OtherGuest, "other-guest", false, "allow a backup of a different guest with the same name")
 	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "do not restore a snapshot's memory")
@@ -143,21 +143,22 @@ func (p *app) guestCancelCommand() *cobra.Command {
 	return p.withOutput(withDryRun(cmd))
 }
 
-// restore previews the operation with a dry run, prompts for confirmation if data would be lost, runs it and waits for
-// it.
-func (p *app) restore(cmd *cobra.Command, name string, r *restoreOptions, send func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)) error {
+type restoreCall func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)
+
+// runRestore previews the operation with a dry run, prompts for confirmation if data would be lost, runs it and waits
+// for it. what describes the disks that the guest gets.
+func (p *app) runRestore(cmd *cobra.Command, name string, r *restoreOptions, send restoreCall) (b *console.DiskJobBegun, what string, err error) {
 	q := r.RestoreRequest
 	q.Operator, q.DryRun = operator(), true
-	b, err := send(cmd.Context(), name, q)
-	if err != nil {
-		return err
+	if b, err = send(cmd.Context(), name, q); err != nil {
+		return nil, "", err
 	}
 	warn(cmd, b.Warnings)
-	what := r.describe(name, b)
+	what = r.describe(name, b)
 	if !r.DryRun {
 		if len(b.GivenUp) > 0 {
 			if q.Confirm, err = confirm(cmd, r.yes, "guest", name, fmt.Sprintf("%s gets %s: %s", name, what, strings.Join(slices.Concat(b.GivenUp, b.Notes), "; "))); err != nil {
-				return err
+				return nil, "", err
 			}
 		}
 		// Pin the restore point that was confirmed, in case another backup has been made since.
@@ -167,12 +168,21 @@ func (p *app) restore(cmd *cobra.Command, name string, r *restoreOptions, send f
 		}
 		shown := b.Warnings
 		if b, err = send(cmd.Context(), name, q); err != nil {
-			return err
+			return nil, "", err
 		}
 		warn(cmd, slices.DeleteFunc(slices.Clone(b.Warnings), func(w string) bool { return slices.Contains(shown, w) }))
 		if err := p.awaitJob(cmd, r.jobWaitFlags, b); err != nil {
-			return err
+			return nil, "", err
 		}
+	}
+	return b, what, nil
+}
+
+// restore is runRestore, and prints the result.
+func (p *app) restore(cmd *cobra.Command, name string, r *restoreOptions, send restoreCall) error {
+	b, what, err := p.runRestore(cmd, name, r, send)
+	if err != nil {
+		return err
 	}
 	return p.write(cmd.OutOrStdout(), b, func(w io.Writer) {
 		verb := "has"

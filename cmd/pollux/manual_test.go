@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"errors"
 	"fmt"
 	"go/scanner"
 	"go/token"
@@ -16,6 +17,10 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore/backupstoretest"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
 // shown is a command that a page or a message shows.
@@ -172,13 +177,22 @@ func TestShownCommandsRunOnFiles(t *testing.T) {
 		w.Write(f.data)
 	}
 	w.Close()
-	for name, data := range map[string][]byte{"srv/ehr.qcow2": image, "srv/ehr.ova": ova.Bytes(), "backup/today/ehr-disk0.raw": image, "backup/2026-12/ehr-disk0.23.qcow2": image, "backup/2026-12/ehr-vars.23.qcow2": image, "var/lib/pollux/guests/ehr/.keep": nil} {
+	for name, data := range map[string][]byte{"srv/ehr.qcow2": image, "srv/ehr.ova": ova.Bytes(), "backup/today/ehr-disk0.raw": image, "backup/2026-12/.keep": nil, "var/lib/pollux/guests/ehr/.keep": nil} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil {
 			t.Fatal(err)
 		}
+	}
+	for range 23 {
+		set := backupstoretest.Must(backupstore.Begin(backupstoretest.Must(fsproxy.OpenLocal(dir+"/backup/2026-12")), []string{"ehr-disk0", "ehr-vars"}))
+		set.Pack(0)
+		for disk := range 2 {
+			backupstoretest.Check(errors.Join(set.Resize(disk, int64(len(image))), set.WriteAt(disk, []byte("data"), 0)))
+			backupstoretest.Must(set.Finish(disk))
+		}
+		backupstoretest.Check(set.Close())
 	}
 	t.Setenv(socketVariable, filepath.Join(dir, "nobody"))
 	ran := map[string]bool{}

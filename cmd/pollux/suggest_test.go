@@ -31,7 +31,6 @@ func TestSuggestions(t *testing.T) {
 		"pollux guest delete":          "undefine ehr; vm.destroy ehr",
 		"pollux guest keys":            "sendkey ehr; guest send-key ehr",
 		"pollux guest list":            "guests; vms; vm ls",
-		"pollux guest restore":         "backup restore ehr",
 		"pollux guest screen":          "guest vnc ehr",
 		"pollux guest set":             "guest edit ehr; setvcpus ehr 4; attach-disk ehr; detach-disk ehr; help grow a disk",
 		"pollux guest show":            "show ehr; guest info ehr",

@@ -68,6 +68,7 @@ var commandLines = map[string]string{
 	"fence test":            "ehr",
 	"guest agent":           "ehr info",
 	"backup list":           "",
+	"backup restore":        "--all --from /srv",
 	"backup hold":           "ehr",
 	"backup holds":          "",
 	"backup release":        "ehr",

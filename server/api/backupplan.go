@@ -28,7 +28,7 @@ var SetBackupPlan = declare(Declaration{
 		return nil
 	}),
 }, func(c *call, q *console.SetBackupPlanRequest, b *console.Backups) (action, error) {
-	plan, err := q.Complete()
+	plan, err := c.Backups.Supported(q.BackupPlan).Complete()
 	if err != nil {
 		return nil, invalid(err)
 	}
@@ -49,7 +49,11 @@ var SetBackupPlan = declare(Declaration{
 	if err := cmp.Or(c.d.Node().CheckLevel(plan.Level()), c.checkDeletion(effect, allowed)); err != nil {
 		return nil, err
 	}
-	return func() error { return c.Backups.SetPlan(c.ctx, &c.before, plan, q.Operator) }, c.Backups.CheckPlan(c.ctx, &c.before, plan)
+	if err := c.Backups.CheckPlan(c.ctx, &c.before, plan); err != nil {
+		return nil, err
+	}
+	b.Cost, err = c.Backups.Estimate(c.ctx, plan, &c.before)
+	return func() error { return c.Backups.SetPlan(c.ctx, &c.before, plan, q.Operator) }, err
 })
 
 var RemoveBackupPlan = declare(Declaration{

@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/textfmt"
@@ -38,6 +39,7 @@ var SetBackupPolicy = declare(Declaration{
 		return absent
 	}),
 }, func(c *call, q *console.SetBackupPolicyRequest, out *console.BackupPolicyChange) (action, error) {
+	q.Plan = c.Backups.Supported(q.Plan)
 	p, err := q.Complete()
 	if err != nil {
 		return nil, invalid(err)
@@ -57,9 +59,11 @@ var SetBackupPolicy = declare(Declaration{
 		return nil, err
 	}
 	var hosts []string
+	var guests []*raftstate.Assignment
 	for _, change := range changes {
 		if change.Next != nil && change.Next.Policy == p.Name {
 			out.Guests, hosts = append(out.Guests, change.Guest.Guest), append(hosts, change.Guest.Spec.Hosts...)
+			guests = append(guests, change.Guest)
 		}
 	}
 	mounts, problems := c.Backups.ProbeDirectory(c.ctx, p.Plan.Directory)
@@ -69,6 +73,9 @@ var SetBackupPolicy = declare(Declaration{
 			return nil, fmt.Errorf("%w: %s", errdefs.ErrRefused, text)
 		}
 		c.warn(text)
+	}
+	if out.Cost, err = c.Backups.Estimate(c.ctx, p.Plan, guests...); err != nil {
+		return nil, err
 	}
 	return c.setPolicy(p.Name, &backupplan.PostedPolicy{Policy: p, Mounts: mounts}), c.checkDeletion(out.RetentionEffect, q.AllowDeletion)
 })

@@ -20,6 +20,11 @@ func (s *Server) restorePoints(r *http.Request) (any, error) {
 	return console.RestorePoints{Points: append([]console.RestorePoint{}, points...)}, nil
 }
 
+func (s *Server) storedGuests(r *http.Request) (any, error) {
+	guests, warnings, err := s.d.Guests().Backups.StoredGuests(r.Context(), r.URL.Query().Get("directory"))
+	return console.StoredGuests{Guests: append([]console.StoredGuest{}, guests...), Warnings: warnings}, err
+}
+
 var ScanBackups = declare(Declaration{
 	Name: "scan-backups", Route: "POST /api/v1/guests/{name}/scan-backups", Summary: "Add the backups in a directory to a guest's restore points",
 	Roles: admins, anyGuest: true,

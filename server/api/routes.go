@@ -70,6 +70,7 @@ func (s *Server) endpoints() []endpoint {
 		get[console.Placement]("/api/v1/placement", everyUser, s.placement, "Show the capacity forecast and pending placement steps"),
 		get[console.RestorePoints]("/api/v1/guests/{name}/restore-points", everyUser, s.restorePoints, "List a guest's backups, snapshots and site copies"),
 		get[[]console.DeletedGuest]("/api/v1/deleted-guests", everyUser, s.deletedGuests, "List the guests that no longer exist but have backups"),
+		get[console.StoredGuests]("/api/v1/stored-guests", admins, s.storedGuests, "List the guests that have backups in a directory", query[string]("directory", "a directory on the hosts, or s3:NAME/PREFIX")),
 		get[console.Snapshots]("/api/v1/guests/{name}/snapshots", everyUser, s.snapshots, "List a guest's snapshots"),
 		get[[]console.DiskJob]("/api/v1/disk-jobs", everyUser, s.diskJobs, "List running and recent restores, reverts, clones and snapshots"),
 		get[console.Tasks]("/api/v1/tasks", readers, s.tasks, "List running tasks and those of the last day", query[string]("guest", "only those of this guest"), query[int]("open", "1: only running or planned tasks"), query[int]("limit", "maximum number; default 50")),

@@ -86,6 +86,7 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/backup-adopt":       "administrator",
 	"GET /api/v1/guests/{name}/restore-points":      "viewer auditor operator administrator",
 	"GET /api/v1/guests/{name}/snapshots":           "viewer auditor operator administrator",
+	"GET /api/v1/stored-guests":                     "administrator",
 	"GET /api/v1/disk-jobs":                         "viewer auditor operator administrator",
 	"POST /api/v1/guests/{name}/fault":              "administrator",
 	"GET /api/v1/guests/{name}/console":             "operator administrator",

@@ -42,7 +42,9 @@ var seen = map[string]string{
 		backupplan.Plan: Directory Host When Zone
 		backupplan.RetentionEffect: Warnings
 		backupplan.Running: Host
-		backupplan.Status: Policy Undeleted
+		backupplan.StoredGuest: Name StartAfter
+		console.StoredGuests: Warnings
+		backupplan.Status: Policy Undeleted Waiting
 		backupplan.Policy: ExceptTag Name Tag
 		backupplan.PolicyStatus: Guests Revision
 		images.Copy: Error Host
@@ -188,6 +190,7 @@ var getResponses = map[string]any{
 	"GET /api/v1/tasks":           console.Tasks{},
 	"GET /api/v1/encryption":      console.Encryption{},
 	"GET /api/v1/networks":        []console.Network{},
+	"GET /api/v1/stored-guests":   console.StoredGuests{},
 	"GET /api/v1/holds":           console.Holds{},
 	"GET /api/v1/login-policy":    console.LoginPolicy{},
 	"GET /api/v1/deleted-guests":  []console.DeletedGuest{},

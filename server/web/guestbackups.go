@@ -22,7 +22,7 @@ func backupRunning(g *console.Guest) bool { return g.Backups != nil && g.Backups
 func planValue(field func(*console.BackupPlan) any) func(*console.Guest) string {
 	return func(g *console.Guest) string {
 		p := &console.BackupPlan{
-			Zone: alert.LocalZone(), Keep: backupplan.DefaultKeep, FullEvery: backupplan.DefaultFullEvery, OverdueAfterSeconds: int64(backupplan.DefaultOverdueAfter.Seconds()),
+			Zone: alert.LocalZone(), Keep: backupplan.DefaultKeep, OverdueAfterSeconds: int64(backupplan.DefaultOverdueAfter.Seconds()),
 		}
 		if hasPlan(g) {
 			p = g.Backups.Plan
@@ -50,7 +50,7 @@ var (
 				}
 				return g.Backups.Plan.LockSeconds
 			}),
-			{Name: "full_every", Label: "Backups per chain", Help: "One full backup, then incremental backups", Must: true, Now: planValue(func(p *console.BackupPlan) any { return p.FullEvery })},
+			{Name: "full_every", Label: "Backups per chain", Zero: "only the first backup is a full one", Now: planValue(func(p *console.BackupPlan) any { return p.FullEvery })},
 			{Name: "overdue", Field: "overdue_after_seconds", Label: "Overdue after (minutes)", Must: true, Now: planValue(func(p *console.BackupPlan) any {
 				return strconv.FormatFloat(float64(p.OverdueAfterSeconds)/60, 'f', -1, 64)
 			})},
@@ -95,9 +95,13 @@ func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 		}
 		return int(n)
 	}
+	fullEvery := 0
+	if text := q.text("full_every"); text != "" && text != "0" {
+		fullEvery = whole("full_every", 1)
+	}
 	return console.SetBackupPlanRequest{AllowDeletion: q.Has("warned"), BackupPlan: console.BackupPlan{
 		When: q.text("when"), Zone: q.text("zone"), Directory: q.text("directory"), Host: q.text("host"),
-		Keep: whole("keep", 1), Calendar: calendarOf(q), FullEvery: whole("full_every", 1), OverdueAfterSeconds: int64(whole("overdue", 60)),
+		Keep: whole("keep", 1), Calendar: calendarOf(q), FullEvery: fullEvery, OverdueAfterSeconds: int64(whole("overdue", 60)),
 		Check: q.Get("check") == readBack, NoFreeze: hasPlan(g) && g.Backups.Plan.NoFreeze,
 		LockSeconds: lockOf(q), AllowUnencrypted: q.Get("unencrypted") == "Allow",
 	}}

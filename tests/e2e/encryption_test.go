@@ -34,7 +34,7 @@ func TestEncryption(t *testing.T) {
 			t.Errorf("%s: want encrypted %v: %v", path, want, err)
 		}
 	}
-	key, image := dir+"/recovery.key", dir+"/"+s.name+"-disk0.2.qcow2.age"
+	key, image := dir+"/recovery.key", dir+"/"+s.name+"-disk0.2.index.age"
 	pollux("encryption", "new-key", key)
 	pollux("encryption", "enable", "--key-file", key, "--yes")
 	s.must("full backup", "backup", "--to", dir)

@@ -123,7 +123,7 @@ func (x *exporting) ownPointInTime() {
 	x.must("", err)
 	defer os.RemoveAll(dir)
 	x.must(x.replica.Command(x.t.Context(), "", "guest", "backup", x.guest.Name, "--to", dir))
-	image := filepath.Join(dir, x.guest.Name+"-disk0.1.qcow2")
+	image := filepath.Join(dir, x.guest.Name+"-disk0.1.index")
 	x.set("mark", "before the snapshot")
 	began := time.Now()
 	x.must("", x.during(`until test -e written; do sleep 0.1; done; cp "$POLLUX_EXPORT/disk0.changed" .

@@ -116,8 +116,9 @@ func TestHungBackupTarget(t *testing.T) {
 
 	comeBack()
 	await("a backup to the server", backsUp(target))
-	if files, _ := filepath.Glob(storage + "/" + s.name + "*"); len(files) != 1 {
-		t.Errorf("the server has %v", files)
+	files, _ := filepath.Glob(storage + "/" + s.name + "*")
+	if packs, _ := filepath.Glob(storage + "/*.packs/*"); len(files) != 2 || len(packs) != 1 {
+		t.Errorf("the server has %v and %v, want one index and its pack", files, packs)
 	}
 	_, err = host.Command(t.Context(), "", "disk", "check", target)
 	must(err)

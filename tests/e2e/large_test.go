@@ -183,7 +183,7 @@ func (l *large) thenRefreshed(do func()) {
 // checkBackup compares the data in the last backup with a host's disk.
 func (l *large) checkBackup(host string) {
 	l.t.Helper()
-	chain, err := backupstore.Open(filepath.Join(l.backups, fmt.Sprintf("%s-disk0.%d.qcow2", largeGuest, l.made)), encryption.Keys{})
+	chain, err := backupstore.Open(filepath.Join(l.backups, fmt.Sprintf("%s-disk0.%d.index", largeGuest, l.made)), encryption.Keys{})
 	l.must(err)
 	defer chain.Close()
 	disk, err := os.Open(l.disk(host))

@@ -67,7 +67,7 @@ func removeADisk(m *mover, mode raftstate.OutputMode) {
 	}
 	holds("disk2.raw", "records", "a", "b")
 	holds("disk3.raw", "", "a", "b")
-	if out := guest("backup", "--to", backups); !strings.Contains(out, "0 MiB that differ from "+demo.GuestName+"-disk2.1.qcow2") {
+	if out := guest("backup", "--to", backups); !strings.Contains(out, "0 MiB that differ from "+demo.GuestName+"-disk2.1.index") {
 		m.t.Errorf("the chain of disk2 does not continue:\n%s", out)
 	}
 

@@ -17,9 +17,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/storage/volume"
 	"github.com/pollux-ha/pollux/tools/demo"
 )
@@ -258,8 +260,12 @@ func (a *accidents) backsUpNothingOld(host string) (made bool) {
 		a.t.Logf("no backup on %s: %v", host, err)
 		return false
 	}
-	image, err := os.ReadFile(filepath.Join(dir, largeGuest+"-disk0.1.qcow2"))
-	if a.must(err); !bytes.Contains(image, []byte(a.chart)) {
+	disk, err := backupstore.Open(filepath.Join(dir, largeGuest+"-disk0.1.index"), encryption.Keys{})
+	a.must(err)
+	defer disk.Close()
+	var image []byte
+	a.must(backupstore.Walk(a.t.Context(), disk, func(data []byte, _ int64) error { image = append(image, data...); return nil }, func(int64) {}))
+	if !bytes.Contains(image, []byte(a.chart)) {
 		a.t.Fatalf("the backup on %s lacks %s", host, a.chart)
 	}
 	return true

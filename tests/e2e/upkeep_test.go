@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore/backupstoretest"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tools/demo"
 	"github.com/pollux-ha/pollux/tools/lincheck"
@@ -82,23 +82,21 @@ func TestUpkeep(t *testing.T) {
 	// A plan that keeps one backup, beside those that were made by hand.
 	run("backup", "plan", "set", g.Name, "--to", dir, "--when", "every 366d", "--zone", "UTC", "--keep", "1", "--check")
 	run("backup", "plan", "run", g.Name)
-	// Only reading back finds that the first one has rotted, and the plan begins a new series by itself.
-	first, err := filepath.Glob(filepath.Join(dir, g.Name+".0001.*", g.Name+"-disk0.1.qcow2"))
+	// Only reading back finds that the first one has rotted, and the plan replaces the damaged data by itself.
+	first, err := filepath.Glob(filepath.Join(dir, g.Name+".0001.*"))
 	if err != nil || len(first) != 1 {
 		t.Fatal(first, err)
 	}
-	rotten, err := os.ReadFile(first[0])
-	if err == nil {
-		rotten[backupstore.ClusterBytes]++
-		err = os.WriteFile(first[0], rotten, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	backupstoretest.Damage(t, first[0], g.Name+"-disk0", 1)
 	run("backup", "plan", "run", g.Name)
-	if out := run("backup", "list"); !strings.Contains(out, filepath.Join(dir, g.Name+".0002.")) {
+	if out := run("backup", "list"); !strings.Contains(out, first[0]) {
 		t.Errorf("the list is\n%s", out)
 	}
+	newest, err := filepath.Glob(filepath.Join(first[0], g.Name+"-disk0.*.index"))
+	if err != nil || len(newest) == 0 {
+		t.Fatal(newest, err)
+	}
+	run("disk", "check", newest[len(newest)-1])
 	run("backup", "plan", "remove", g.Name)
 
 	// The replica has the devices that were plugged in.
@@ -126,7 +124,7 @@ func TestUpkeep(t *testing.T) {
 	if now, err = stage.Refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	image := filepath.Join(dir, g.Name+"-disk0.2.qcow2")
+	image := filepath.Join(dir, g.Name+"-disk0.2.index")
 	run("disk", "import", image, filepath.Join(stage.Lab.Dir, now.CurrentDisk, "state", "guests", g.Name, "disk0.raw"), "--force")
 	run("guest", "start", g.Name)
 	if _, err := stage.AwaitProtected(t.Context()); err != nil {

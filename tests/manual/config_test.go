@@ -23,7 +23,7 @@ replication_address = "10.77.2.1"
 	device = "[fencing.hosts.b]\nagent = \"/usr/sbin/fence_ipmilan\"\n"
 )
 
-var tableName = regexp.MustCompile(`^\[+([a-z_]+)[].]`)
+var tableName = regexp.MustCompile(`^\[+([a-z0-9_]+)[].]`)
 
 // Every example of a configuration can be read as it stands, alone or as a part of one.
 func TestConfigurationsAreRead(t *testing.T) {
@@ -141,7 +141,7 @@ func keysOf(t reflect.Type, table string) (keys []string) {
 		case key == "-" || key == "":
 		case inner.Kind() == reflect.Struct:
 			keys = append(keys, keysOf(inner, table+key+".")...)
-		case inner.Kind() == reflect.Map && inner.Elem().Kind() == reflect.Struct && inner.Elem().PkgPath() == t.PkgPath():
+		case inner.Kind() == reflect.Map && inner.Elem().Kind() == reflect.Struct && inner.Elem().PkgPath() == t.PkgPath(), inner == reflect.TypeFor[config.Buckets]():
 			keys = append(keys, keysOf(inner.Elem(), table+key+".")...)
 		default:
 			keys = append(keys, table+key)

@@ -26,8 +26,8 @@ func retention() []Mutant {
 		{
 			Name:    "a chain is deleted while it is sent",
 			File:    "cluster/backup/retention/gate.go",
-			There:   `case slices.Contains(g.Sending,`,
-			Wrong:   `case !mistaken && slices.Contains(g.Sending,`,
+			There:   `case slices.ContainsFunc(g.Sending,`,
+			Wrong:   `case !mistaken && slices.ContainsFunc(g.Sending,`,
 			Package: "./cluster/backup/retention", Run: "^TestGate$",
 		},
 		{

@@ -86,24 +86,20 @@ func (c *call) backupTo(dir, host string) error {
 func (c *call) growDuringBackup() error {
 	dir, done := c.directory(fmt.Sprint("ballast-", c.number)), make(chan error, 1)
 	go func() { done <- c.backupTo(dir, "") }()
-	copied := func() int64 {
-		files, _ := filepath.Glob(filepath.Join(dir, "*disk2*.partial"))
-		for _, file := range files {
-			if info, err := os.Stat(file); err == nil {
-				return info.Size()
-			}
-		}
-		return 0
+	copying := func() bool { // the ballast has a directory for its packs, and its index is still empty
+		_, begun := os.Stat(filepath.Join(dir, guest+"-disk2.packs"))
+		index, err := os.Stat(filepath.Join(dir, guest+"-disk2.partial"))
+		return begun == nil && err == nil && index.Size() == 0
 	}
-	for copied() < 1<<20 && len(done) == 0 {
+	for !copying() && len(done) == 0 {
 		time.Sleep(time.Millisecond)
 	}
 	err := grow.do(c)
-	n := copied()
+	inTime := copying()
 	if failed := <-done; failed != nil {
 		c.logf("  backup: %v", failed)
 		c.made = nil
-	} else if n == 0 || n >= ballastBytes {
+	} else if !inTime {
 		return errors.New("the backup was faster")
 	}
 	return err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
-	"os/exec"
 	"path/filepath"
 )
 
@@ -39,7 +38,7 @@ type content struct {
 func (r *run) readDisks(format string, disks int, path func(disk int) string) (c content, err error) {
 	raw := filepath.Join(r.Lab.Dir, "converted.raw")
 	for disk := range disks {
-		if out, err := exec.Command("qemu-img", "convert", "-f", format, "-O", "raw", path(disk), raw).CombinedOutput(); err != nil {
+		if out, err := r.convert(format, path(disk), raw); err != nil {
 			return c, fmt.Errorf("%w: %s", err, out)
 		}
 		data, err := os.ReadFile(raw)

@@ -47,7 +47,7 @@ func (p *point) stillLocked() bool { return p.locked && time.Since(p.Time) < loc
 // checkProtected ends the test if the files of a held or locked point are gone.
 func (r *run) checkProtected() {
 	for _, p := range r.points {
-		if images, _ := filepath.Glob(filepath.Join(p.Directory, guest+"-disk0.*")); len(images) == 0 && (r.held || p.stillLocked()) {
+		if images, _ := filepath.Glob(filepath.Join(p.Directory, guest+"-disk0.[0-9r]*")); len(images) == 0 && (r.held || p.stillLocked()) {
 			r.t.Fatalf("%s was deleted; held: %t, locked: %t", p.Label(), r.held, p.stillLocked())
 		}
 	}

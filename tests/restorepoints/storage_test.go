@@ -1,6 +1,7 @@
 package restorepoints
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,7 +14,9 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
@@ -81,6 +84,11 @@ func (r *run) readPoint(p console.RestorePoint) (content, error) {
 	dir, format, suffix := p.Directory, "qcow2", fmt.Sprintf(".%d.qcow2", p.Number)
 	if p.Reflink {
 		format, suffix = "raw", ".raw"
+	} else if p.Packed {
+		format, suffix = packed, fmt.Sprintf(".%d.index", p.Number)
+		if r.key != nil && p.Time.After(r.encryptedSince) || p.Encrypted {
+			suffix += ".age"
+		}
 	} else if p.Site != "" || p.Name == "" && r.key != nil && p.Time.After(r.encryptedSince) {
 		dir = filepath.Join(r.Lab.Dir, "decrypted")
 		r.must(os.Mkdir(dir, 0o700))
@@ -95,6 +103,28 @@ func (r *run) readPoint(p console.RestorePoint) (content, error) {
 	return r.readDisks(format, len(p.Hardware.DiskBytes), func(disk int) string {
 		return filepath.Join(dir, p.Guest+"-"+diskNames(p)[disk]+suffix)
 	})
+}
+
+// packed is the format that qemu-img can't read.
+const packed = "packed"
+
+// convert writes an image to a raw file, without the cluster.
+func (r *run) convert(format, image, raw string) ([]byte, error) {
+	if format != packed {
+		return exec.Command("qemu-img", "convert", "-f", format, "-O", "raw", image, raw).CombinedOutput()
+	}
+	var keys encryption.Keys
+	if r.key != nil {
+		keys, _ = encryption.Parse(r.key.String())
+	}
+	disk, err := backupstore.Open(image, keys)
+	if err != nil {
+		return nil, err
+	}
+	defer disk.Close()
+	data := make([]byte, disk.Size())
+	_, err = disk.ReadAt(data, 0)
+	return nil, cmp.Or(err, os.WriteFile(raw, data, 0o600))
 }
 
 func (r *run) decrypt(image, dir string) error {

@@ -10,8 +10,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/backup/exports"
 	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/names"
 	"github.com/pollux-ha/pollux/storage/cbt"
 	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/storage/fsproxy"
@@ -32,6 +34,11 @@ func OpenPoint(s exports.Source) (*Point, error) {
 	openDir := func(path string) (fsproxy.Dir, error) { return fsproxy.Local(s.Targets.OpenDir(path)) }
 	if s.Point.Name != "" { // a snapshot is in the state directory
 		openDir = fsproxy.OpenLocal
+	}
+	if names.IsObjectPath(s.Point.Directory) {
+		openDir = func(path string) (fsproxy.Dir, error) {
+			return config.Config{S3: s.Buckets}.OpenTarget(context.Background(), path)
+		}
 	}
 	if s.Point.Reflink {
 		open = (*Point).openReflink

@@ -50,10 +50,7 @@ func TestExportOfAPoint(t *testing.T) {
 	if got, err := read(backupstoretest.Must(OpenPoint(s))); err != nil || !bytes.Equal(got, disk) {
 		t.Fatalf("the export differs: %v", err)
 	}
-	first := s.Point.Directory + "/ehr-disk0.1.qcow2.age"
-	image := backupstoretest.Must(os.ReadFile(first))
-	image[backupstore.ClusterBytes*3/2]++
-	backupstoretest.Check(os.WriteFile(first, image, 0o600))
+	backupstoretest.Chain{Dir: s.Point.Directory, Keys: encryption.ReadDir(s.KeysDir)}.DamageAt(t, 0)
 	if _, err := read(backupstoretest.Must(OpenPoint(s))); !errors.Is(err, backupstore.ErrDamaged) {
 		t.Errorf("a damaged point: %v", err)
 	}

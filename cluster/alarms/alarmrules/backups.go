@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
@@ -30,10 +31,16 @@ func backups(g *clusterview.Guest) (found []alarms.Alarm) {
 			text = fmt.Sprintf("the backup of guest %s is overdue, and its last successful backup is from %s", g.Guest, b.Last.At.UTC().Format("2006-01-02 15:04 UTC"))
 		}
 		remedy := fmt.Sprintf("`pollux backup plan run %s` starts one, or shows why it can't", textfmt.Shell(g.Guest))
-		if b.Running != nil {
+		if b.Waiting != "" {
+			remedy = "it waits, because " + textfmt.Text(b.Waiting)
+		} else if b.Running != nil {
 			remedy = fmt.Sprintf("one is in progress on %s: if `pollux backup list` shows no progress, check the file system of %s there", b.Running.Host, textfmt.Text(b.Plan.Directory))
 		}
 		found = append(found, raise(alarms.Alarm{Code: alarms.BackupOverdue, Guest: g.Guest, Since: b.Deadline, Because: cause}, text, remedy))
+	}
+	if s := b.Space; s != nil && s.Low {
+		text := fmt.Sprintf("the backup target of guest %s is nearly full: %s has %s of %s free", g.Guest, textfmt.Text(b.Plan.Directory), admission.Size(uint64(s.FreeBytes)), admission.Size(uint64(s.TotalBytes)))
+		found = append(found, raise(alarms.Alarm{Code: alarms.BackupSpace, Guest: g.Guest}, text, "add space or shorten the retention; the next backup checks again"))
 	}
 	if b.Undeleted != "" {
 		text := fmt.Sprintf("guest %s has more backups than its retention allows: %s", g.Guest, textfmt.Text(b.Undeleted))

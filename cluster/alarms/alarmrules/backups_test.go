@@ -25,6 +25,9 @@ func TestBackups(t *testing.T) {
 		{backupplan.Status{Overdue: true}, raftstate.Stopped, alarms.BackupOverdue, "no successful backup: `pollux backup plan run g` starts one"},
 		{backupplan.Status{Overdue: true, Running: &backupplan.Running{Host: "b"}}, raftstate.Solo, alarms.BackupOverdue, "in progress on b"},
 		{backupplan.Status{Overdue: true, Failure: &backupplan.Failure{InRow: 5}}, raftstate.Solo, alarms.BackupFailed + " " + alarms.BackupOverdue, ""},
+		{backupplan.Status{Overdue: true, Waiting: "the guest is about to start"}, raftstate.Solo, alarms.BackupOverdue, "it waits, because the guest"},
+		{backupplan.Status{Space: &backupplan.Space{FreeBytes: 1 << 30, TotalBytes: 2 << 30}}, raftstate.Solo, "", ""},
+		{backupplan.Status{Space: &backupplan.Space{FreeBytes: 1 << 30, TotalBytes: 1 << 40, Low: true}}, raftstate.Solo, alarms.BackupSpace, "nearly full: /backup has 1"},
 		{backupplan.Status{Undeleted: "read-only"}, raftstate.Solo, alarms.BackupUndeleted, "read-only"},
 	} {
 		c.status.Plan = &backupplan.Plan{Directory: "/backup"}

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
 // attempt is one attempt by this host to make a planned backup.
@@ -26,18 +27,20 @@ type attempt struct {
 	guest  raftstate.Assignment
 	plan   backupplan.Posted // as of the start of the attempt
 	day    string
+	quick  bool
 	claim  backupplan.Claim
+	folder string // that the backup went to
 	mount  string // mount point of the plan's directory
 	cancel context.CancelCauseFunc
 	task   *operations.Task
 }
 
-// begin claims a backup and starts it. Guests that share a directory are backed up one at a time: running them in
-// parallel would be no faster, and would load their disks.
+// begin claims a backup and starts it, or records why it has to wait.
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
-	t := &attempt{Jobs: j, guest: d.guest, plan: *d.state.Plan, day: d.state.Day(now)}
-	if _, busy := j.deps.DiskJobs.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.deps.Supervisors.BackupRunning(d.guest.Guest) {
+	t := &attempt{Jobs: j, guest: d.guest, plan: *d.state.Plan, day: d.state.Day(now), quick: d.state.Quick(&d.guest)}
+	if why := t.obstacle(ctx, now); why != "" {
+		j.wait(ctx, d, why)
 		return
 	}
 	t.claim = d.state.Begin(j.deps.Config.Name, now)
@@ -59,15 +62,46 @@ func (j *Jobs) begin(ctx context.Context, d due) {
 	})
 }
 
-func (j *Jobs) writesTo(dir string) bool {
+// wait records why a backup that is due has not begun.
+func (j *Jobs) wait(ctx context.Context, d due, why string) {
+	if why = "on " + j.deps.Config.Name + ", " + why; d.state.Waiting != why && j.packs() && j.jobKind.planKind == backupplan.PlanKind {
+		d.state.Waiting = why
+		j.post(ctx, d.record, d.state.Record)
+	}
+}
+
+// hungAfter is how long a backup's target may not respond before a scheduled snapshot aborts the backup.
+const hungAfter = 30 * time.Second
+
+// obstacle returns why the attempt can't begin yet, or "".
+func (t *attempt) obstacle(ctx context.Context, now time.Time) string {
+	guest, snapshot := t.guest.Guest, t.jobKind.planKind != backupplan.PlanKind
+	if job, busy := t.deps.DiskJobs.Running(guest); busy && !t.guest.Runs() {
+		return "a " + job.Kind + " of the guest is in progress"
+	}
+	if t.deps.Supervisors.BackupRunning(guest) { // its process makes one copy at a time
+		if snapshot && t.deps.DiskJobs.BackupStalled(guest) > hungAfter {
+			_ = t.deps.DiskJobs.StopBackup(ctx, guest, "schedule") // the next poll tries again
+		}
+		return "another backup or a snapshot of the guest is in progress"
+	}
+	running := t.turns(t.plan.Directory)
+	if snapshot && len(running) > 0 {
+		return "another snapshot is in progress"
+	}
+	return backupplan.WaitsFor(t.quick, running, now)
+}
+
+// turns returns this host's attempts that write to a directory.
+func (j *Jobs) turns(dir string) (all []backupplan.Turn) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, t := range j.planned {
+	for guest, t := range j.planned {
 		if t.plan.Directory == dir {
-			return true
+			all = append(all, backupplan.Turn{Guest: guest, Quick: t.quick, Began: t.claim.Began})
 		}
 	}
-	return false
+	return all
 }
 
 // run makes the backup under the context work, and records the result in the cluster under ctx, the daemon's context.
@@ -114,9 +148,23 @@ func (t *attempt) run(ctx, work context.Context) {
 		undeleted := t.jobKind.prune(t, ctx)
 		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
 	}
+	if err == nil && t.jobKind.planKind == backupplan.PlanKind {
+		err = t.recordSpace(ctx)
+	}
 	if err != nil {
 		t.deps.Log.Info("the result of a scheduled backup could not be recorded", zap.String("guest", name), zap.Error(err))
 	}
+}
+
+// recordSpace records how full the plan's directory is, if that responds.
+func (t *attempt) recordSpace(ctx context.Context) error {
+	found := t.localSurvey(ctx, surveyRequest{Directory: t.plan.Directory})
+	return t.update(ctx, &t.guest, func(s *backupplan.State) error {
+		if found.Error == "" && s.Plan != nil && s.Plan.Directory == t.plan.Directory {
+			s.SetSpace(found.FreeBytes, found.TotalBytes)
+		}
+		return nil
+	})
 }
 
 // makeBackup copies the guest's disks into the current series folder, and verifies them if the plan requires it.
@@ -135,7 +183,7 @@ func (t *attempt) makeBackup(ctx context.Context) (b backupplan.Backup, err erro
 	if errors.Is(err, backupstore.ErrOtherGuest) { // the guest's UUID has changed since 0.3.0 wrote the series
 		b, folder, err = t.write(ctx, true)
 	}
-	b.Planned, b.Checked = true, t.plan.Check
+	t.folder, b.Planned, b.Checked = folder, true, t.plan.Check
 	switch {
 	case errors.Is(err, diskjobs.ErrCancelled):
 		return b, errStopped
@@ -155,10 +203,10 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		if err != nil {
 			return "", err
 		}
-		broken := t.brokenFolders()
+		broken := t.brokenFolders(all)
 		if t.plan.Continues(series(all)) {
 			last := all[len(all)-1]
-			if t.plan.Made(last.Name) && (!full || last.Backups == 0) && !slices.Contains(broken, last.Name) && !f.KeyChanged(last.Name) && !f.Blocked(last.Name) {
+			if t.plan.Made(last.Name) && (!full || last.Backups == 0) && (last.Newest == 0 || last.Packed == t.packs()) && !slices.Contains(broken, last.Name) && !f.KeyChanged(last.Name) && !f.Blocked(last.Name) {
 				return last.Name, nil
 			}
 		}
@@ -168,7 +216,7 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		return b, "", fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
 	}
 	dir := filepath.Join(t.plan.Directory, folder)
-	run, err := t.deps.DiskJobs.BeginBackup(ctx, diskjobs.BackupRequest{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Planned: true, Operator: "schedule"})
+	run, err := t.deps.DiskJobs.BeginBackup(ctx, diskjobs.BackupRequest{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Lock: time.Duration(t.plan.LockSeconds) * time.Second, Planned: true, Operator: "schedule"})
 	if err == nil {
 		b, err = t.await(ctx, dir, run)
 	}
@@ -211,11 +259,12 @@ func (t *attempt) prune(ctx context.Context) error {
 		}
 		var errs error
 		for _, old := range doomed {
-			if err := t.deps.Catalog.Delete(ctx, t.deletion(old), func() error { return t.remove(ctx, f, old) }); !retention.Vetoed(err) {
+			err := t.deps.Catalog.Delete(ctx, t.deletion(old), func() error { return t.remove(ctx, f, old) })
+			if !retention.Vetoed(err) && !errors.Is(err, fsproxy.ErrRetained) {
 				errs = errors.Join(errs, err)
 			}
 		}
-		return nil, errs
+		return nil, errors.Join(errs, t.collect(f, doomed))
 	})
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("delete old backups in %s on %s: %w", plan.Directory, t.claim.Host, err)

@@ -94,6 +94,17 @@ func newJobs(p Deps, c jobKind) *Jobs {
 	return &Jobs{deps: p, jobKind: c, began: time.Now(), planned: map[string]*attempt{}, manual: map[string]int{}}
 }
 
+// packs reports whether new backups are packed.
+func (j *Jobs) packs() bool { return j.deps.Node.CheckLevel(backupplan.PackedLevel) == nil } // until level 6
+
+// Supported returns a plan with the defaults that the cluster's level allows.
+func (j *Jobs) Supported(p backupplan.Plan) backupplan.Plan {
+	if !j.packs() {
+		return p.Chained()
+	}
+	return p
+}
+
 // State returns the replicated backup state of a guest.
 func (j *Jobs) State(a *raftstate.Assignment) backupplan.State {
 	s, _ := j.current(a)
@@ -169,6 +180,9 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 				j.startTask(ctx, name).End(fmt.Errorf("%s: %s", host, why))
 			}
 		case backupplan.Wait:
+			if f.Working && s.Claim == nil && s.Plan != nil && s.Due(now) {
+				j.wait(ctx, due{a, s, record}, "the guest's previous backup is being copied, verified or pruned")
+			}
 		}
 	}
 	// Start the one that has waited longest first.

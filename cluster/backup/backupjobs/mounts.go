@@ -46,7 +46,7 @@ func (j *Jobs) recordMounts(ctx context.Context, a *raftstate.Assignment, dir st
 	}
 	ctx, cancel = context.WithTimeout(ctx, postTimeout)
 	defer cancel()
-	return j.update(ctx, a, func(s *backupplan.State) error { s.Mounts = found.Mounts; return nil })
+	return j.update(ctx, a, func(s *backupplan.State) error { s.Mounts, s.Space = found.Mounts, nil; return nil })
 }
 
 // queryMount returns the result of localMount on any host.

@@ -87,7 +87,7 @@ func (j *Jobs) localDirectoryProblem(ctx context.Context, dir string) string {
 	ctx, cancel := context.WithTimeout(ctx, directoryTimeout)
 	defer cancel()
 	_, err := taskgroup.UnlessHung(ctx, func() (any, error) {
-		if err := backupplan.CheckDirectory(dir); err != nil {
+		if err := backupplan.CheckTarget(dir); err != nil {
 			return nil, err
 		}
 		root, err := j.deps.Config.OpenTarget(ctx, dir)

@@ -24,7 +24,11 @@ type Snapshots struct{ jobs *Jobs }
 // NewSnapshots returns a new Snapshots.
 func NewSnapshots(p Deps) *Snapshots {
 	return &Snapshots{newJobs(p, jobKind{
-		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind, sources: snapshotplan.Sources,
+		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind,
+		sources: func(a *raftstate.Assignment) []string {
+			backup := backupplan.Read(a, docstore.Document{}, p.Node.Document(backupplan.RecordKind, a.Guest))
+			return snapshotplan.SourcesBeside(a, backup.Claim)
+		},
 		read: func(a *raftstate.Assignment, plan, record docstore.Document) backupplan.State {
 			return snapshotplan.Read(a, plan, record).Rounds
 		},

@@ -1,6 +1,7 @@
 package backupplan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -8,7 +9,18 @@ import (
 )
 
 // Level returns the cluster level that the plan needs.
-func (p Plan) Level() int { return max(p.Calendar.Level(), retention.LockLevel(p.LockSeconds)) }
+func (p Plan) Level() int {
+	if p.FullEvery == 0 {
+		return PackedLevel
+	}
+	return max(p.Calendar.Level(), retention.LockLevel(p.LockSeconds), TargetLevel(p.Directory))
+}
+
+// Chained returns the plan for a cluster below PackedLevel.
+func (p Plan) Chained() Plan { // until level 6
+	p.FullEvery = cmp.Or(p.FullEvery, ChainLength)
+	return p
+}
 
 // LockText returns the suffix that describes the retention lock.
 func (p Plan) LockText() string { return retention.LockText(p.LockSeconds) }

@@ -47,19 +47,22 @@ func (s *State) Decide(f Facts) Step {
 	if s.Plan.Host != "" {
 		hosts = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h != s.Plan.Host })
 	}
-	if !s.due(f.Now) {
-		again := s.nextRetry()
-		if again.IsZero() || f.Now.Before(again) && !schedule.Ahead(s.Failure.At, f.Now) {
-			return Wait
-		}
-		if len(hosts) > 1 && hosts[0] == s.Failure.Host { // the other one may reach the file server
-			hosts = hosts[1:]
-		}
+	if !s.Due(f.Now) {
+		return Wait
+	}
+	if !s.due(f.Now) && len(hosts) > 1 && hosts[0] == s.Failure.Host { // the other one may reach the file server
+		hosts = hosts[1:]
 	}
 	if len(hosts) > 0 && hosts[0] == f.Self {
 		return Begin
 	}
 	return Wait
+}
+
+// Due reports whether an attempt should start. The guest must have a plan.
+func (s *State) Due(now time.Time) bool {
+	again := s.nextRetry()
+	return s.due(now) || !again.IsZero() && (!now.Before(again) || schedule.Ahead(s.Failure.At, now))
 }
 
 // due reports whether a new round must start.
@@ -93,7 +96,7 @@ type Series struct {
 
 // Continues reports whether the next backup goes into the newest series. all is sorted oldest first.
 func (p *Plan) Continues(all []Series) bool {
-	return len(all) > 0 && !all[len(all)-1].Damaged && all[len(all)-1].Backups < p.FullEvery
+	return len(all) > 0 && !all[len(all)-1].Damaged && (p.FullEvery == 0 || all[len(all)-1].Backups < p.FullEvery)
 }
 
 // Expired returns how many of the oldest series can be deleted while Keep backups remain. Age is ignored, so neither a

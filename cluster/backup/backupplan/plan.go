@@ -12,11 +12,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/names"
 	"github.com/pollux-ha/pollux/internal/schedule"
 	"github.com/pollux-ha/pollux/internal/textfmt"
@@ -28,9 +30,12 @@ const PlanKind, RecordKind = "backup-plan", "backup-record"
 // Defaults of a plan.
 const (
 	DefaultKeep         = 14
-	DefaultFullEvery    = 7
 	DefaultOverdueAfter = 6 * time.Hour
 )
+
+// PackedLevel is the cluster level of packed backups, of plans without FullEvery, and of object storage. Below it,
+// backups are qcow2 chains, whose default length is ChainLength.
+const PackedLevel, ChainLength = 6, 7
 
 const (
 	maxKeep = 10000
@@ -50,7 +55,8 @@ type Plan struct {
 	Calendar
 	// LockSeconds is the minimum age of its backups. Existing ones keep it whatever happens to the plan.
 	LockSeconds int64 `json:"lock_seconds,omitempty"`
-	// FullEvery is the number of backups in a series. The first one is a full backup.
+	// FullEvery is the number of backups in a series. The first one is a full backup. With 0, one series
+	// continues for good, and its backups expire one by one.
 	FullEvery int `json:"full_every,omitempty"`
 	// Check verifies each backup before it counts as good.
 	Check bool `json:"check,omitempty"`
@@ -66,27 +72,44 @@ type Plan struct {
 
 // Complete fills in the defaults and validates the plan.
 func (p Plan) Complete() (Plan, error) {
-	p.Keep, p.FullEvery, p.Zone = cmp.Or(p.Keep, DefaultKeep), cmp.Or(p.FullEvery, DefaultFullEvery), cmp.Or(p.Zone, "UTC")
+	p.Keep, p.Zone = cmp.Or(p.Keep, DefaultKeep), cmp.Or(p.Zone, "UTC")
 	p.OverdueAfterSeconds = cmp.Or(p.OverdueAfterSeconds, int64(DefaultOverdueAfter/time.Second))
 	_, err := p.check()
 	return p, err
 }
 
 func (p Plan) check() (s schedule.Schedule, err error) {
-	switch err := CheckDirectory(p.Directory); {
+	switch err := CheckTarget(p.Directory); {
 	case err != nil:
-		return s, err
+		return s, errdefs.At("directory", err)
 	case p.Keep < 1 || p.Keep > maxKeep:
-		return s, fmt.Errorf("a plan keeps 1 to %d backups, not %d", maxKeep, p.Keep)
-	case p.FullEvery < 1 || p.FullEvery > MaxFullEvery:
-		return s, fmt.Errorf("a backup chain has 1 to %d backups, not %d", MaxFullEvery, p.FullEvery)
+		return s, errdefs.At("keep", fmt.Errorf("a plan keeps 1 to %d backups, not %d", maxKeep, p.Keep))
+	case p.FullEvery < 0 || p.FullEvery > MaxFullEvery:
+		return s, errdefs.At("full_every", fmt.Errorf("a backup chain has 1 to %d backups, or 0 for no limit, not %d", MaxFullEvery, p.FullEvery))
 	case p.OverdueAfterSeconds < 1 || p.OverdueAfterSeconds > maxOverdueAfter:
-		return s, errors.New("the overdue threshold must be between 1 second and 31 days")
+		return s, errdefs.At("overdue_after_seconds", errors.New("the overdue threshold must be between 1 second and 31 days"))
 	}
-	if err := cmp.Or(p.CheckCounts(), retention.CheckLock(p.LockSeconds)); err != nil {
+	if err := cmp.Or(p.CheckCounts(), errdefs.At("lock_seconds", retention.CheckLock(p.LockSeconds))); err != nil {
 		return s, err
 	}
 	return schedule.Parse(p.When, p.Zone)
+}
+
+// CheckTarget is CheckDirectory, but also accepts a location in object storage.
+func CheckTarget(dir string) error {
+	if names.IsObjectPath(dir) {
+		_, _, err := names.ObjectPath(dir)
+		return err
+	}
+	return CheckDirectory(dir)
+}
+
+// TargetLevel returns the cluster level that a directory or a location in object storage needs.
+func TargetLevel(dir string) int {
+	if names.IsObjectPath(dir) {
+		return PackedLevel
+	}
+	return 0
 }
 
 // CheckDirectory returns an error if dir is not a valid path for a backup directory.
@@ -149,6 +172,8 @@ type State struct {
 	unchanged bool
 	// lost is true if the last planned backup is missing.
 	lost bool
+	// blocked is why no host can make a backup now.
+	blocked string
 }
 
 // Read builds the state of a guest from its documents. A document that is unreadable, or belongs to an earlier guest of
@@ -166,6 +191,11 @@ func Read(a *raftstate.Assignment, plan, record docstore.Document) State {
 				s.Plan = &p
 			}
 		}
+	}
+	if sources := Sources(a); len(sources) == 0 {
+		s.blocked = "the guest is about to start"
+	} else if s.Plan != nil && s.Plan.Host != "" && !slices.Contains(sources, s.Plan.Host) {
+		s.blocked = s.Plan.Host + " has no complete disk copy of the guest"
 	}
 	if last := s.Planned; last != nil && s.Plan != nil && !s.NewSeries {
 		s.unchanged = !a.Runs() && last.Stopped && last.Term == a.Term && filepath.Dir(last.Directory) == s.Plan.Directory

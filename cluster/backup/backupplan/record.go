@@ -27,6 +27,9 @@ type Record struct {
 	Claim     *Claim    `json:"claim,omitempty"`   // the attempt under way
 	Failed    int       `json:"failed,omitempty"`  // failed attempts of the current round
 	Failure   *Failure  `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
+	// Waiting is why the host whose turn it is has not begun.
+	Waiting string `json:"waiting,omitempty"`
+	Space   *Space `json:"space,omitempty"`
 	// Undeleted is the error that prevented the deletion of old backups.
 	Undeleted string `json:"undeleted,omitempty"`
 	// NewSeries is true if the next backup must be a full one. Renewed is when damage or loss last triggered one.
@@ -79,7 +82,7 @@ func (s *State) Begin(host string, now time.Time) Claim {
 		}
 		s.Round, s.Requested, s.Failed = now, false, 0
 	}
-	s.Claim = &Claim{Host: host, Began: now}
+	s.Claim, s.Waiting = &Claim{Host: host, Began: now}, ""
 	return *s.Claim
 }
 
@@ -92,13 +95,13 @@ func (r *Record) Succeed(b Backup) {
 // renewInterval limits unscheduled full backups: storage that damages each one must not be filled with them.
 const renewInterval = 24 * time.Hour
 
-// Renew makes the next backup a full one, and asks for it now unless a failed attempt is about to be retried.
-func (s *State) Renew(now time.Time) {
+// Renew asks for a backup now, unless a failed attempt is about to be retried. With full, the next one begins a series.
+func (s *State) Renew(now time.Time, full bool) {
 	if s.Plan == nil {
 		return
 	}
 	retries := !s.nextRetry().IsZero() || s.Claim != nil && s.Claim.Checking
-	if s.NewSeries = true; !retries && now.Sub(s.Renewed).Abs() >= renewInterval {
+	if s.NewSeries = s.NewSeries || full; !retries && now.Sub(s.Renewed).Abs() >= renewInterval {
 		s.Requested, s.Renewed = true, now
 	}
 }

@@ -49,11 +49,11 @@ func TestStoppedGuestAndDamage(t *testing.T) {
 	if expect("backed up since", Wait); s.Status(now, nil).Overdue {
 		t.Error("overdue, though nothing has changed")
 	}
-	s.Renew(now)
+	s.Renew(now, true)
 	expect("damaged", Begin)
 	s.Begin("a", now)
 	s.Succeed(last)
-	s.Renew(now)
+	s.Renew(now, true)
 	expect("damaged again", Wait)
 	now = now.Add(3 * time.Hour)
 	expect("at the next scheduled time", Begin)

@@ -15,7 +15,7 @@ import (
 
 // Reasons for the retention of a backup, besides the names of Calendar's rules.
 const (
-	Recent  = "recent"  // its chain is needed for Plan.Keep
+	Recent  = "recent"  // it, or its chain, is needed for Plan.Keep
 	Parent  = "parent"  // a kept backup depends on it
 	Undated = "undated" // its date is unreadable, so a rule may need it
 	Held    = "held"    // an earlier plan or policy made it
@@ -30,9 +30,39 @@ type Chain struct {
 
 // Verdict describes what remains of a Chain.
 type Verdict struct {
-	All     bool             // nothing is deleted
-	Through int              // otherwise, the highest number that stays; 0: the folder is deleted
+	All     bool // nothing is deleted
+	Through int  // otherwise, the highest number that stays; 0: the folder is deleted
+	// Only is set instead of Through if some of a folder's packed backups stay. It has the numbers of the others.
+	Only    []int
 	Reasons map[int][]string // by number
+}
+
+// separable reports whether the backups of a chain expire one by one.
+func (p *Posted) separable(c Chain) bool {
+	return p.FullEvery == 0 && len(c.Points) > 0 && !slices.ContainsFunc(c.Points, func(b restorepoint.Point) bool { return !b.Packed })
+}
+
+// retainEach is Retain for a separable chain, which the given number of good backups follow.
+func (p *Posted) retainEach(c Chain, newer int, selected [][]string) Verdict {
+	v := Verdict{Reasons: map[int][]string{}}
+	for j, b := range slices.Backward(c.Points) {
+		reasons := selected[j]
+		switch {
+		case newer < p.Keep:
+			reasons = append([]string{Recent}, reasons...)
+		case b.Time.IsZero() && p.Calendar != Calendar{}:
+			reasons = []string{Undated}
+		case reasons == nil:
+			reasons, v.Only = []string{Expired}, append(v.Only, b.Number)
+		}
+		if v.Reasons[b.Number] = reasons; b.Damage == "" && !c.Damaged {
+			newer++
+		}
+	}
+	if v.All = v.Only == nil; len(v.Only) == len(c.Points) {
+		v.Only = nil
+	}
+	return v
 }
 
 // Retain applies the retention to chains, which are in the order of their creation. The current time plays no part.
@@ -41,15 +71,30 @@ func (p *Posted) Retain(chains []Chain) []Verdict {
 	var series []Series
 	var candidates []Candidate
 	for _, c := range chains {
-		series = append(series, c.Series)
-		unlocated := c.Damaged && !slices.ContainsFunc(c.Points, func(b restorepoint.Point) bool { return b.Damage != "" })
+		damaged := func(b restorepoint.Point) bool { return b.Damage != "" }
+		s, separable := c.Series, p.separable(c)
+		if separable {
+			s.Backups = len(slices.DeleteFunc(slices.Clone(c.Points), damaged))
+		} else {
+			s.Damaged = s.Damaged || slices.ContainsFunc(c.Points, damaged)
+		}
+		series = append(series, s)
+		unlocated := c.Damaged && !slices.ContainsFunc(c.Points, damaged)
 		for _, b := range c.Points {
-			candidates = append(candidates, Candidate{b.Time.In(cmp.Or(zone, time.UTC)), b.Number, unlocated || b.Damage != ""})
+			candidate := Candidate{b.Time.In(cmp.Or(zone, time.UTC)), b.Number, unlocated || damaged(b)}
+			if separable {
+				candidate.Depth = 1
+			}
+			candidates = append(candidates, candidate)
 		}
 	}
 	old, selected := p.Expired(series), p.Select(candidates)
 	verdicts := make([]Verdict, len(chains))
 	for i, c := range chains {
+		if p.separable(c) {
+			verdicts[i], selected = p.retainEach(c, good(series[i+1:]), selected), selected[len(c.Points):]
+			continue
+		}
 		v := Verdict{All: i >= old, Reasons: map[int][]string{}}
 		for j, b := range slices.Backward(c.Points) {
 			reasons := selected[j]
@@ -70,6 +115,15 @@ func (p *Posted) Retain(chains []Chain) []Verdict {
 		verdicts[i], selected = v, selected[len(c.Points):]
 	}
 	return verdicts
+}
+
+func good(all []Series) (backups int) {
+	for _, s := range all {
+		if !s.Damaged {
+			backups += s.Backups
+		}
+	}
+	return backups
 }
 
 // A folder's name ends with the policy that made it, if any: ehr.0012.2026-12-21@gold.
@@ -139,7 +193,7 @@ func chainsOf(points []restorepoint.Point) (chains []Chain) {
 			chains = append(chains, Chain{})
 		}
 		c := &chains[len(chains)-1]
-		c.Points, c.Backups, c.Damaged = append(c.Points, b), c.Backups+1, c.Damaged || b.Damage != ""
+		c.Points, c.Backups = append(c.Points, b), c.Backups+1
 	}
 	return chains
 }

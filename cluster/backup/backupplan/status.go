@@ -1,6 +1,9 @@
 package backupplan
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Status is the backup status of a guest as shown to users.
 type Status struct {
@@ -13,6 +16,8 @@ type Status struct {
 	Next time.Time `json:"next,omitzero"`
 	// Wanted is true if a planned backup is due, running or about to be retried.
 	Wanted bool `json:"wanted,omitempty"`
+	// Waiting is why a backup that is due has not begun.
+	Waiting string `json:"waiting,omitempty"`
 	// Deadline is when a newer good backup must exist. Overdue is true if it has passed.
 	Deadline time.Time `json:"deadline,omitzero"`
 	Overdue  bool      `json:"overdue,omitempty"`
@@ -20,6 +25,10 @@ type Status struct {
 	Failure *Failure `json:"failure,omitempty"`
 	// Undeleted is the error that prevented the deletion of the plan's old backups.
 	Undeleted string `json:"undeleted,omitempty"`
+	// Space is that of the target after the last attempt.
+	Space *Space `json:"space,omitempty"`
+	// Cost is only in the response to setting a plan.
+	Cost *Cost `json:"cost,omitempty"`
 	// Change is only in the response to setting a plan that affects existing backups.
 	Change *RetentionEffect `json:"change,omitempty"`
 }
@@ -50,7 +59,9 @@ func (s *State) Status(now time.Time, copying *Running) *Status {
 		return &t
 	}
 	t.Plan, t.Failure, t.Undeleted, t.Next = &s.Plan.Plan, s.Failure, s.Undeleted, s.Next(now)
-	t.Policy = s.Plan.Policy
+	if t.Policy, t.Space = s.Plan.Policy, s.Space; s.Claim == nil && s.Due(now) {
+		t.Waiting = cmp.Or(s.blocked, s.Waiting)
+	}
 	t.Wanted = s.due(now) || s.Claim != nil || !s.nextRetry().IsZero()
 	var last time.Time
 	if s.Last != nil {

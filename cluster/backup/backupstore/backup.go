@@ -59,10 +59,10 @@ var ErrOtherGuest = errors.New("the directory holds backups of another guest wit
 // CheckOwner refuses to continue the series of another guest.
 func (s *Set) CheckOwner(o restorepoint.Owner) error {
 	for _, d := range s.disks {
-		if d == nil || d.newest == 0 {
+		if d == nil || len(d.earlier) == 0 {
 			continue
 		}
-		i, err := openImage(s.dir, s.previous(d), s.keys)
+		i, err := openImage(s.dir, d.previous(), s.keys)
 		if err != nil {
 			continue // nothing will build on it
 		}

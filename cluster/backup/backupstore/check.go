@@ -97,6 +97,7 @@ type check struct {
 	// outage is true once an image was unreadable despite retries. The others are then not retried, as there may be
 	// hundreds.
 	outage bool
+	series *seriesCheck // of the last index
 }
 
 // all verifies the images of a directory.
@@ -113,12 +114,19 @@ func (c *check) expect(name string) {
 	if info, err := c.dir.Lstat(name); err == nil {
 		c.total += info.Size()
 	}
+	if IsIndexName(name) && c.progress != nil {
+		if i, err := openImage(c.dir, name, c.keys); err == nil {
+			c.total += 2 * i.index.ownBytes() // progress counts uncompressed bytes
+			i.file.Close()
+		}
+	}
 }
 
 type checkedImage struct {
 	Checked
 	head
 	parent     string
+	previous   int // see indexHeader
 	encrypted  bool
 	unreadable bool // Error does not indicate damage
 	depth      int  // length of its chain
@@ -157,6 +165,10 @@ func (c *check) image(name string) *checkedImage {
 
 // verifyData verifies an image's data against its checksums.
 func (c *check) verifyData(i *image, r *checkedImage) error {
+	if i.index != nil {
+		r.previous = i.index.Previous
+		return c.verifyPacked(i, r)
+	}
 	if last := lastVerification(c.dir, i); c.maxAge == Never || time.Since(last.Time).Abs() < c.maxAge {
 		if r.verified = last.Time; last.Damage != "" {
 			return errors.New(last.Damage)

@@ -92,9 +92,7 @@ func (r Delta) Apply(at int64, seeds []io.ReaderAt) (data []byte, lacks []bool) 
 
 // DeltaEncoder produces the deltas of one image. It keeps no file open between them.
 type DeltaEncoder struct {
-	dir   fsproxy.Dir
-	keys  encryption.Keys
-	name  string
+	open  func() (i *image, done func() error, err error)
 	bytes int64
 	runs  []run  // sorted by position in the file
 	lacks []bool // the receiver's answers for the clusters from At on
@@ -107,12 +105,23 @@ type run struct{ inFile, onDisk, clusters int64 }
 
 // NewDeltaEncoder reads the cluster layout of a manifest's image, of which the receiver has at bytes.
 func NewDeltaEncoder(dir fsproxy.Dir, p Manifest, piece ManifestImage, at int64, keys encryption.Keys) (*DeltaEncoder, error) {
-	c := &DeltaEncoder{dir: dir, keys: keys, name: stored(dir, p.File(piece)), bytes: piece.Bytes, At: at}
-	i, err := openImage(dir, c.name, keys)
+	name := stored(dir, p.File(piece))
+	return newDeltaEncoder(func() (*image, func() error, error) {
+		i, err := openImage(dir, name, keys)
+		if err != nil {
+			return nil, nil, err
+		}
+		return i, i.file.Close, nil
+	}, piece, at)
+}
+
+func newDeltaEncoder(open func() (*image, func() error, error), piece ManifestImage, at int64) (*DeltaEncoder, error) {
+	c := &DeltaEncoder{open: open, bytes: piece.Bytes, At: at}
+	i, done, err := open()
 	if err != nil {
 		return nil, err
 	}
-	defer i.file.Close()
+	defer done()
 	for part := range i.l1 {
 		t, err := i.table(part)
 		if err != nil {
@@ -137,11 +146,11 @@ func NewDeltaEncoder(dir fsproxy.Dir, p Manifest, piece ManifestImage, at int64,
 // Next returns the delta from At on, with up to maxData bytes that the receiver is known to lack. If that is not known
 // yet, the delta only lists the clusters.
 func (c *DeltaEncoder) Next(maxData int) (r Delta, err error) {
-	i, err := openImage(c.dir, c.name, c.keys)
+	i, done, err := c.open()
 	if err != nil {
 		return r, err
 	}
-	defer i.file.Close()
+	defer done()
 	first := c.At / ClusterBytes
 	for k := range min(int64(cmp.Or(len(c.lacks), MaxDeltaClusters)), clusters(c.bytes)-first) {
 		next, err := c.deltaCluster(i, first+k)

@@ -17,7 +17,9 @@ import (
 const encryptedSuffix = ".age"
 
 // IsEncryptedName reports whether a file is named like an encrypted image.
-func IsEncryptedName(name string) bool { return strings.HasSuffix(name, suffix+encryptedSuffix) }
+func IsEncryptedName(name string) bool {
+	return strings.HasSuffix(name, suffix+encryptedSuffix) || strings.HasSuffix(name, indexSuffix+encryptedSuffix)
+}
 
 // locate returns the name of the file that holds an image: the encrypted one, if that exists.
 func locate(dir fsproxy.Dir, name string) (string, error) {
@@ -84,7 +86,15 @@ func (f *encryptedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// decrypted reads the plaintext of an encrypted image with the header in its place.
+// decryptedIndex reads the plaintext of an encrypted index.
+type decryptedIndex struct{ *io.SectionReader }
+
+func (d decryptedIndex) ReadAt(p []byte, off int64) (int, error) {
+	n, err := d.SectionReader.ReadAt(p, off)
+	return n, decryptionError(err)
+}
+
+// decrypted reads the plaintext of an encrypted qcow2 image with the header in its place.
 type decrypted struct{ *io.SectionReader }
 
 func (d decrypted) ReadAt(p []byte, off int64) (n int, err error) {
@@ -115,6 +125,10 @@ func (i *image) decrypt(keys encryption.Keys) error {
 	plaintext, key, err := keys.Open(i.file, i.fileBytes)
 	if err != nil {
 		return decryptionError(err)
+	}
+	if IsIndexName(i.name) {
+		i.key, i.content = key, io.NewSectionReader(decryptedIndex{plaintext}, 0, plaintext.Size())
+		return nil
 	}
 	i.key, i.content = key, io.NewSectionReader(decrypted{plaintext}, 0, max(0, plaintext.Size()-ClusterBytes))
 	return nil
@@ -168,17 +182,17 @@ func (s *Set) UseKeys(keys func() encryption.Keys) error {
 		return ErrRawEncrypted
 	}
 	for _, d := range s.disks {
-		if d == nil || d.newest == 0 {
+		if d == nil || len(d.earlier) == 0 {
 			continue
 		}
-		i, err := openImage(s.dir, s.previous(d), s.keys)
+		i, err := openImage(s.dir, d.previous(), s.keys)
 		if err == nil {
 			i.file.Close()
 		}
 		if encryption.Missing(err) != "" { // it may be another guest's
 			return fmt.Errorf("%w; or use another directory", err)
 		}
-		if IsEncryptedName(s.previous(d)) && !s.keys.Enabled() {
+		if IsEncryptedName(d.previous()) && !s.keys.Enabled() {
 			return errors.New("the directory holds encrypted backups, but this one would not be encrypted: run `pollux encryption enable`, or use another directory")
 		}
 	}
@@ -186,7 +200,7 @@ func (s *Set) UseKeys(keys func() encryption.Keys) error {
 }
 
 // previous returns the file name of a disk's last backup.
-func (s *Set) previous(d *disk) string { return stored(s.dir, imageName(d.name, d.newest)) }
+func (d *disk) previous() string { return d.earlier[len(d.earlier)-1].name }
 
 // keyMismatch returns why the set can't build on a chain, or "" if it can. A single key must restore an entire chain.
 func (s *Set) keyMismatch(base *Chain) string {

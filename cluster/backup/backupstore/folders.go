@@ -50,8 +50,10 @@ type label struct {
 // Folder is one of an owner's series folders.
 type Folder struct {
 	Name    string
-	Backups int // number of backups that have all their images and backing files
-	Damaged bool
+	Backups int  // number of backups that have all their images and backing files
+	Damaged bool // nothing may be added to it
+	Packed  bool // its backups are independent of each other, so that one's damage does not make the folder Damaged
+	Newest  int  // the highest backup number
 	Locked  bool // an encryption key is missing, so it is neither continued, counted nor deleted
 	// Unreadable is the storage error for one of its images. The folder is then treated as if Locked.
 	Unreadable error
@@ -85,7 +87,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		}
 		folder := Folder{Name: e.Name(), number: l.Number}
 		var damage error
-		folder.complete, damage, err = f.check(ctx, dir, Never)
+		folder.complete, damage, err = f.check(ctx, dir, Never, &folder)
 		folder.Backups = len(folder.complete)
 		_, unmarked := Retry(func() (fs.FileInfo, error) { return dir.Lstat(damagedFile) })
 		if dir.Close(); err == nil && !errors.Is(unmarked, fs.ErrNotExist) {
@@ -96,7 +98,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		} else if err != nil && !folder.Locked {
 			return nil, fmt.Errorf("%s: %w", e.Name(), cause(err))
 		}
-		folder.Damaged = damage != nil || unmarked == nil
+		folder.Damaged = damage != nil && !folder.Packed || unmarked == nil
 		all = append(all, folder)
 	}
 	slices.SortStableFunc(all, func(a, b Folder) int { return cmp.Compare(a.number, b.number) })
@@ -105,7 +107,12 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 
 // Points lists the backups in a folder by number. It reads no disk data.
 func (f Folders) Points(ctx context.Context, name string) ([]restorepoint.Point, error) {
-	points, err := f.points(ctx, name, Never)
+	return f.VerifiedPoints(ctx, name, Never)
+}
+
+// VerifiedPoints is Points, after verifying the images that were not verified within maxAge.
+func (f Folders) VerifiedPoints(ctx context.Context, name string, maxAge time.Duration) ([]restorepoint.Point, error) {
+	points, err := f.points(ctx, name, maxAge)
 	return points, cmp.Or(err, Unreadable(points))
 }
 
@@ -176,11 +183,16 @@ func (f Folders) images(dir fsproxy.Dir) ([]found, error) {
 	return slices.DeleteFunc(files, func(i found) bool { return !f.owns(i.series) }), err
 }
 
-// check returns the numbers of a folder's intact backups, and the problem with the first damaged image.
-func (f Folders) check(ctx context.Context, dir fsproxy.Dir, maxAge time.Duration) (whole map[int]bool, damage, err error) {
+// check returns the numbers of a folder's intact backups, and the problem with the first damaged image. It sets
+// what the names of the images tell about the folder.
+func (f Folders) check(ctx context.Context, dir fsproxy.Dir, maxAge time.Duration, folder *Folder) (whole map[int]bool, damage, err error) {
 	files, err := f.images(dir)
 	if err != nil {
 		return nil, nil, err
+	}
+	folder.Packed = len(files) > 0
+	for _, file := range files {
+		folder.Packed, folder.Newest = folder.Packed && IsIndexName(file.name), max(folder.Newest, file.number)
 	}
 	c := check{ctx: ctx, dir: dir, keys: f.Keys, known: make(map[string]*checkedImage), maxAge: maxAge}
 	c.all(files)
@@ -195,7 +207,7 @@ func (f Folders) check(ctx context.Context, dir fsproxy.Dir, maxAge time.Duratio
 		}
 		was, seen := good[file.number]
 		good[file.number] = why == "" && (was || !seen)
-		if why != "" && damage == nil {
+		if why != "" && (damage == nil || folder.Packed && file.number == folder.Newest) {
 			damage = fmt.Errorf("%s: %s", file.name, why)
 		}
 	}
@@ -264,7 +276,8 @@ func create(dir fsproxy.Dir, name string, content []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// Verify verifies a whole folder. If it finds damage, it marks the folder as damaged for good.
+// Verify verifies a whole folder. If it finds damage in a chain, it marks the folder as damaged for good. Of packed
+// backups, only the newest must be intact.
 func (f Folders) Verify(ctx context.Context, name string) error { return f.VerifyOlder(ctx, name, 0) }
 
 // VerifyOlder is Verify without the images that were verified within maxAge.
@@ -274,9 +287,13 @@ func (f Folders) VerifyOlder(ctx context.Context, name string, maxAge time.Durat
 		return err
 	}
 	defer dir.Close()
-	_, damage, err := f.check(ctx, dir, maxAge)
-	if err != nil || damage == nil {
+	var folder Folder
+	whole, damage, err := f.check(ctx, dir, maxAge, &folder)
+	switch {
+	case err != nil || damage == nil || folder.Packed && whole[folder.Newest]:
 		return err
+	case folder.Packed:
+		return damage
 	}
 	return errors.Join(damage, cause(create(dir, damagedFile, []byte(damage.Error()+"\n"))))
 }
@@ -285,7 +302,8 @@ func (f Folders) VerifyOlder(ctx context.Context, name string, maxAge time.Durat
 // restored. It also removes the folder, unless that contains other files.
 func (f Folders) Remove(name string) error { return f.RemoveAfter(name, 0) }
 
-// RemoveAfter shortens a folder's chain to the backups up to a number. With 0 it is Remove.
+// RemoveAfter shortens a folder's chain to the backups up to a number. With 0 it is Remove. Otherwise Collect frees
+// the data of packed backups.
 func (f Folders) RemoveAfter(name string, number int) error {
 	dir, _, err := f.open(name)
 	if err != nil {
@@ -296,21 +314,29 @@ func (f Folders) RemoveAfter(name string, number int) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
-	if number == 0 {
-		doomed = append(doomed, damagedFile, labelFile)
-	}
-	for _, file := range doomed {
-		if err := dir.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s/%s: %w", name, file, cause(err))
+	remove := func(files ...string) error {
+		for _, file := range files {
+			if err := dir.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("%s/%s: %w", name, file, cause(err))
+			}
 		}
-	}
-	if number > 0 {
 		return nil
 	}
-	if err := dir.RemoveAll(verificationDir); err != nil && !errors.Is(err, fs.ErrPermission) { // WORM storage locks recent results for longer
+	if err := remove(doomed...); err != nil || number > 0 {
+		return err
+	}
+	if locked, err := f.collect(dir, true); err != nil {
+		return fmt.Errorf("%s: %w", name, cause(err))
+	} else if locked { // the label stays, so that a later call finishes the folder
+		return nil
+	}
+	if err := remove(damagedFile, labelFile); err != nil {
+		return err
+	}
+	if err := dir.RemoveAll(verificationDir); err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, fsproxy.ErrRetained) { // WORM storage locks recent results for longer
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
-	if err := f.Dir.Remove(name); err != nil && !errors.Is(err, fs.ErrExist) { // ErrExist also matches ENOTEMPTY
+	if err := f.Dir.Remove(name); err != nil && !errors.Is(err, fs.ErrExist) && !errors.Is(err, fs.ErrNotExist) { // ErrExist also matches ENOTEMPTY
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
 	return nil

@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// image is one file of a series. It is read by one goroutine at a time.
+// image is one file of a series: a qcow2 image, or the index of a packed backup. It is read by one goroutine at a time.
 type image struct {
 	head
 	name string
@@ -33,7 +33,9 @@ type image struct {
 	content   *io.SectionReader    // the qcow2 image
 	key       encryption.PublicKey // "": the file is not encrypted
 	parent    string               // the file of head.backing
-	fileBytes int64
+	fileBytes int64                // including the packs that its backup has added
+	index     *index               // nil for a qcow2 image
+	packs     *packReader
 	retry     Retrier
 	damage    error // the last bad sector or checksum mismatch
 }
@@ -62,6 +64,9 @@ func (i *image) openIn(dir fsproxy.Dir, keys encryption.Keys) (err error) {
 		i.file.Close()
 		return fmt.Errorf("%s: %w", i.name, err)
 	}
+	if i.index != nil {
+		i.packs = newPackReader(dir, i.index)
+	}
 	return nil
 }
 
@@ -76,6 +81,9 @@ func (i *image) open(keys encryption.Keys) error {
 	i.fileBytes = info.Size()
 	if err := i.decrypt(keys); err != nil {
 		return err
+	}
+	if IsIndexName(i.name) {
+		return i.readIndex()
 	}
 	header := make([]byte, ClusterBytes)
 	if _, err := i.content.ReadAt(header, 0); errors.Is(err, io.EOF) {
@@ -141,6 +149,13 @@ func (i *image) table(part int) (*table, error) {
 		i.cached = new(table)
 	}
 	i.cachedPart = -1
+	if i.index != nil {
+		if err := i.packs.read([]blobRead{tableRead(i.l1[part], i.sums[part], i.cached)}); err != nil {
+			return nil, err
+		}
+		i.cachedPart = part
+		return i.cached, nil
+	}
 	at := int64(i.l1[part] & offsetMask)
 	err := i.retry.Do(func() error {
 		err := i.read(i.cached[:], at)
@@ -189,9 +204,10 @@ func (i *image) verify(ctx context.Context, progress func(bytes int64)) error {
 	return i.retry.Do(i.verifyUnused)
 }
 
-// Chain is a disk as of one backup: that backup's image and its backing chain. It is a Source.
+// Chain is a disk as of one backup: that backup's image and its backing chain, or its index. It is a Source.
 type Chain struct {
-	images []*image // the newest first
+	images []*image    // the newest first
+	dir    fsproxy.Dir // of the packs; nil for qcow2 images
 
 	mu   sync.Mutex    // also guards the tables and the damage of the images
 	maps []*clusterMap // the most recently used first
@@ -240,7 +256,7 @@ func openChain(dir fsproxy.Dir, name string, keys encryption.Keys) (_ *Chain, er
 				return nil, fmt.Errorf("%s depends on %s, which is missing", after.name, name)
 			case errors.Is(err, ErrNoBackup):
 				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
-			case err == nil && i.root != after.backingRoot:
+			case err == nil && (i.root != after.backingRoot || i.index != nil):
 				i.file.Close()
 				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
 			}
@@ -251,6 +267,12 @@ func openChain(dir fsproxy.Dir, name string, keys encryption.Keys) (_ *Chain, er
 		c.images = append(c.images, i)
 		name = i.parent
 	}
+	if i := c.images[0]; i.index != nil { // the caller may close dir
+		if c.dir, err = dir.OpenRoot("."); err != nil {
+			return nil, err
+		}
+		i.packs.dir = c.dir
+	}
 	return c, nil
 }
 
@@ -260,8 +282,15 @@ func (c *Chain) Close() error {
 	for _, i := range c.images {
 		err = errors.Join(err, i.file.Close())
 	}
+	if c.dir != nil {
+		c.images[0].packs.close()
+		err = errors.Join(err, c.dir.Close())
+	}
 	return err
 }
+
+// Packed reports whether the chain is a packed backup.
+func (c *Chain) Packed() bool { return c.images[0].index != nil }
 
 // Size returns the size of the disk in bytes.
 func (c *Chain) Size() int64 { return c.images[0].size }

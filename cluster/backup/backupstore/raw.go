@@ -13,6 +13,9 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
+// ErrRawObject refuses a raw backup.
+var ErrRawObject = errors.New("raw files can't be written to object storage: use `pollux guest backup --to`")
+
 // BeginRaw is Begin for sparse raw files, NAME.raw, none of which may exist yet.
 func BeginRaw(dir fsproxy.Dir, names []string) (*Set, error) {
 	names = slices.Clone(names)

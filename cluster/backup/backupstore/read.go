@@ -17,6 +17,7 @@ type clusterMap struct {
 }
 
 // location is where a cluster is stored. Without an image it is all zeros, unless its offset is unknownOffset.
+// In a packed backup, the offset is a blobRef.
 type location struct {
 	image  *image
 	offset int64
@@ -51,6 +52,8 @@ func (c *Chain) mergeTables(part int) *clusterMap {
 		for k := int64(0); t != nil && k < clustersPerTable; k++ {
 			switch e, sum := t.entry(k), [sumBytes]byte(t.sum(k)); {
 			case m.clusters[k].offset != unknownOffset:
+			case i.index != nil && e != 0:
+				m.clusters[k], unknown = location{i, int64(e), sum}, unknown-1
 			case e&flagZero != 0 || e == 0 && sum == [sumBytes]byte{}:
 				m.clusters[k], unknown = location{}, unknown-1
 			case e != 0:
@@ -66,6 +69,9 @@ func (c *Chain) mergeTables(part int) *clusterMap {
 
 // readClusters reads whole clusters, starting at cluster n. Clusters that are adjacent in a file are read together.
 func (c *Chain) readClusters(n int64, to []byte) error {
+	if c.Packed() {
+		return c.readPacked(n, to)
+	}
 	for len(to) > 0 {
 		m := c.clusterMap(int(n / clustersPerTable))
 		run := m.clusters[n%clustersPerTable:]
@@ -91,6 +97,26 @@ func (c *Chain) readClusters(n int64, to []byte) error {
 		n, to = n+int64(count), to[count*ClusterBytes:]
 	}
 	return nil
+}
+
+func (c *Chain) readPacked(n int64, to []byte) error {
+	var blobs []blobRead
+	var m *clusterMap
+	for data := range slices.Chunk(to, ClusterBytes) {
+		if part := int(n / clustersPerTable); m == nil || m.part != part {
+			m = c.clusterMap(part)
+		}
+		switch l := m.clusters[n%clustersPerTable]; {
+		case m.err != nil:
+			return m.err
+		case l.image != nil:
+			blobs = append(blobs, clusterRead(blobRef(l.offset), l.sum, data))
+		default:
+			clear(data)
+		}
+		n++
+	}
+	return c.images[0].packs.read(blobs)
 }
 
 // readData reads and verifies consecutive clusters of the file. It is safe for concurrent use.

@@ -95,12 +95,17 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		case i.descriptionJSON != first.descriptionJSON:
 			p.Damage = f.name + " is from a different backup than the other images"
 		}
-		if parent := c.known[i.parent]; parent != nil && p.Parent == "" {
+		p.Packed = p.Packed || IsIndexName(f.name)
+		previous := indexName(f.series, i.previous)
+		if parent := cmp.Or(c.known[i.parent], c.known[previous], c.known[previous+encryptedSuffix]); parent != nil && p.Parent == "" {
 			p.Parent = parent.id(path)
 		}
 		p.Encrypted = i.encrypted
 		p.Verified, p.Bytes = earlier(p.Verified, i.verified), p.Bytes+i.fileBytes
 		p.Hardware.DiskBytes[strings.TrimPrefix(f.series, guest+"-")] = i.SizeBytes
+	}
+	if p.Packed && len(files) < first.disks { // an interrupted backup or deletion, which the catalog must not adopt
+		p.Verified = time.Time{}
 	}
 	if p.ID = first.id(path); first.size == 0 {
 		p.ID = first.id(filepath.Join(path, files[0].name))

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"sort"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,7 +23,7 @@ import (
 // suffix follows the number in an image's name. partial is the suffix of an image that is being written.
 const suffix, partial = ".qcow2", ".partial"
 
-var imageNamePattern = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suffix) + `(?:` + regexp.QuoteMeta(encryptedSuffix) + `)?$`)
+var imageNamePattern = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})\.(?:qcow2|index)(?:\.age)?$`)
 
 // Set is a backup in progress, with an image for each of a guest's disks. The images get their final names once all are
 // complete.
@@ -35,6 +36,8 @@ type Set struct {
 	asOf            time.Time // the timestamp of all its images; zero until it is known
 	raw             bool      // see BeginRaw
 	finalized       bool      // all images have their final names
+	packed          bool      // see Pack
+	lock            time.Duration
 	// Confirm is called once, when all data has arrived and before any image is finished. An error discards the backup.
 	// Stored is called when the backup is complete, before the process is notified. Both may be nil.
 	Confirm func(epoch uint64) error
@@ -58,10 +61,15 @@ type Set struct {
 }
 
 type disk struct {
-	name       string // of the series
-	newest     int    // number of its last image; 0 if there is none
+	name       string  // of the series
+	earlier    []found // its images, by ascending number
 	file       fsproxy.File
-	writer     *writer
+	exclusive  bool    // the file system has locked the file
+	size       int64   // 0 until Resize
+	writer     *writer // nil for a packed backup
+	packer     *packWriter
+	base       *image // what packer builds on; nil for a full backup
+	named      bool   // its image may have its final name
 	fullReason string // why the image is a full one although earlier ones exist
 	finished   bool   // no more writes are accepted
 	bytes      int64  // of the image, once it is finished
@@ -85,7 +93,7 @@ func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
 			continue
 		}
 		d := &disk{name: name}
-		if d.file, err = lock(dir, name+partial); err != nil {
+		if d.file, d.exclusive, err = lock(dir, name+partial); err != nil {
 			return nil, err
 		}
 		s.disks[i] = d
@@ -96,10 +104,11 @@ func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
 	if err != nil {
 		return nil, err
 	}
+	sort.SliceStable(found, func(a, b int) bool { return found[a].number < found[b].number })
 	for _, d := range s.disks {
 		for _, f := range found {
 			if d != nil && f.series == d.name {
-				d.newest = max(d.newest, f.number)
+				d.earlier = append(d.earlier, f)
 			}
 			if d != nil && sameGuest(f.series, d.name) { // a removed disk's images keep their numbers
 				s.number = max(s.number, f.number)
@@ -116,17 +125,18 @@ func sameGuest(a, b string) bool {
 	return a == b || i >= 0 && diskName.MatchString(a[i+1:]) && Folders{Owner: Owner{Guest: a[:i]}}.owns(b)
 }
 
-// lock creates an empty, exclusively locked file. It discards what an interrupted backup has left there.
-func lock(dir fsproxy.Dir, name string) (fsproxy.File, error) {
+// lock creates an empty file, exclusively locked if the storage has locks. It discards what an interrupted backup has left
+// there.
+func lock(dir fsproxy.Dir, name string) (_ fsproxy.File, locked bool, _ error) {
 	for range 100 {
 		f, err := dir.OpenFile(name, os.O_RDWR|os.O_CREATE|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0o600)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
-		// Not every network file system has locks.
-		if err := fsproxy.Flock(f, unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+		err = fsproxy.Flock(f, unix.LOCK_EX|unix.LOCK_NB)
+		if locked = err == nil; errors.Is(err, unix.EWOULDBLOCK) {
 			f.Close()
-			return nil, fmt.Errorf("%s is being written by another backup", name)
+			return nil, false, fmt.Errorf("%s is being written by another backup", name)
 		}
 		mine, err := f.Stat()
 		if err == nil && !mine.Mode().IsRegular() {
@@ -134,20 +144,20 @@ func lock(dir fsproxy.Dir, name string) (fsproxy.File, error) {
 		}
 		if err != nil {
 			f.Close()
-			return nil, err
+			return nil, false, err
 		}
 		// The previous lock holder may have renamed the file to its final name, and then it must not be truncated.
 		if now, err := dir.Lstat(name); err == nil && fsproxy.SameFile(now, mine) {
 			if err := f.Truncate(0); err != nil {
 				f.Close()
-				return nil, err
+				return nil, false, err
 			}
 			fsproxy.RemoveIfAbandoned(f)
-			return f, nil
+			return f, locked, nil
 		}
 		f.Close()
 	}
-	return nil, fmt.Errorf("another program keeps replacing %s", name)
+	return nil, false, fmt.Errorf("another program keeps replacing %s", name)
 }
 
 // found is an image in a directory, with its parsed name.
@@ -166,15 +176,20 @@ func list(dir fsproxy.Dir) (all []found, err error) {
 		exists[f.Name()] = true
 	}
 	for _, f := range files {
-		if m := imageNamePattern.FindStringSubmatch(f.Name()); m != nil && !exists[f.Name()+encryptedSuffix] { // not a decrypted copy
-			n, err := strconv.Atoi(m[2])
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, found{f.Name(), m[1], n})
+		if image, is := parseImageName(f.Name()); is && !exists[f.Name()+encryptedSuffix] { // not a decrypted copy
+			all = append(all, image)
 		}
 	}
 	return all, nil
+}
+
+func parseImageName(name string) (found, bool) {
+	m := imageNamePattern.FindStringSubmatch(name)
+	if m == nil {
+		return found{}, false
+	}
+	n, err := strconv.Atoi(m[2])
+	return found{name, m[1], n}, err == nil
 }
 
 // ErrUnknown means that the set has no such disk, or that the range is outside it.
@@ -182,14 +197,21 @@ var ErrUnknown = errors.New("the backup has no such disk, or it is smaller")
 
 // Resize starts the image of a disk. It is a full image unless there is a usable chain to build on.
 func (s *Set) Resize(number int, size int64) error {
-	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].writer != nil || size <= 0 || size > MaxBytes {
+	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].size != 0 || size <= 0 || size > MaxBytes {
 		return ErrUnknown
 	}
 	d := s.disks[number]
+	if s.packed {
+		err := s.beginPacked(d, size)
+		if err == nil {
+			d.size = size
+		}
+		return d.wrap(err)
+	}
 	var base *Chain
-	if d.newest > 0 {
+	if d.size = size; len(d.earlier) > 0 {
 		var err error
-		if base, err = openChain(s.dir, s.previous(d), s.keys); err != nil {
+		if base, err = openChain(s.dir, d.previous(), s.keys); err != nil {
 			d.fullReason = err.Error()
 		} else if d.fullReason = cmp.Or(recordedDamage(s.dir, base), s.listedDamage(base), unusableBase(base, size), s.keyMismatch(base)); d.fullReason != "" {
 			base.Close()
@@ -214,7 +236,7 @@ func (s *Set) Size(number int) int64 {
 	if err != nil {
 		return 0
 	}
-	return d.writer.size
+	return d.size
 }
 
 func imageName(series string, number int) string {
@@ -222,7 +244,7 @@ func imageName(series string, number int) string {
 }
 
 func (s *Set) disk(number int, off, bytes int64) (*disk, error) {
-	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].writer == nil || s.disks[number].finished || off < 0 || bytes < 0 || off > s.disks[number].writer.size-bytes {
+	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].size == 0 || s.disks[number].finished || off < 0 || bytes < 0 || off > s.disks[number].size-bytes {
 		return nil, ErrUnknown
 	}
 	return s.disks[number], nil
@@ -241,9 +263,12 @@ func (s *Set) WriteAt(number int, data []byte, off int64) error {
 	if err != nil {
 		return err
 	}
-	if s.raw {
+	switch {
+	case s.packed:
+		return d.wrap(d.packer.WriteAt(data, off))
+	case s.raw:
 		err = d.writeRaw(data, off)
-	} else {
+	default:
 		err = d.writer.WriteAt(data, off)
 	}
 	return d.wrap(cmp.Or(err, d.writeback.Wrote(d.file, len(data))))
@@ -255,11 +280,17 @@ func (s *Set) Zero(number int, off, bytes int64) error {
 	if err != nil || s.raw {
 		return err
 	}
-	if off%ClusterBytes != 0 || bytes%ClusterBytes != 0 && off+bytes != d.writer.size {
+	if off%ClusterBytes != 0 || bytes%ClusterBytes != 0 && off+bytes != d.size {
 		return fmt.Errorf("zeros from %d to %d are not aligned to clusters", off, off+bytes)
+	}
+	if s.packed {
+		return d.wrap(d.packer.Zero(off, bytes))
 	}
 	return d.wrap(d.writer.Zero(off, bytes))
 }
+
+// incremental reports whether a disk's image builds on an earlier one.
+func (d *disk) incremental() bool { return d.base != nil || d.writer != nil && d.writer.base != nil }
 
 // date sets the backup's time to the earliest one passed to it. Syncing an image can take minutes, during which the
 // guest keeps writing.
@@ -283,9 +314,14 @@ func (s *Set) Finish(number int) (note string, err error) {
 		}
 	}
 	s.date(time.Now())
-	if d.writer.descriptionJSON = cmp.Or(s.descriptionJSON, d.writer.descriptionJSON); s.raw {
+	switch {
+	case s.packed:
+		d.packer.describe(s.asOf, disks, s.descriptionJSON)
+		err = d.packer.finish(func() error { return s.lockPacked(d) })
+	case s.raw:
 		err = d.file.Sync()
-	} else {
+	default:
+		d.writer.descriptionJSON = cmp.Or(s.descriptionJSON, d.writer.descriptionJSON)
 		err = d.writer.finish(s.asOf, disks)
 	}
 	if err != nil {
@@ -298,6 +334,10 @@ func (s *Set) Finish(number int) (note string, err error) {
 	d.finished, d.bytes = true, info.Size()
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && s.raw {
 		d.bytes = st.Blocks * 512 // it is sparse
+	}
+	if s.packed {
+		d.bytes += d.packer.ownBytes()
+		d.packer.release()
 	}
 	if s.unfinished--; s.unfinished > 0 {
 		return "", nil
@@ -316,7 +356,10 @@ func (s *Set) finalize() (string, error) {
 			continue
 		}
 		name := d.name
-		if !s.raw {
+		if d.named = true; s.packed {
+			name = fileName(indexName(d.name, s.number), s.keys)
+			notes = append(notes, d.packedNote(name))
+		} else if !s.raw {
 			name = fileName(imageName(d.name, s.number), s.keys)
 			notes = append(notes, d.note(name))
 		}
@@ -335,6 +378,11 @@ func (s *Set) finalize() (string, error) {
 	}
 	if err := fsproxy.SyncDir(s.dir, "."); err != nil {
 		return "", fmt.Errorf("sync the backup directory: %w", err)
+	}
+	for _, d := range s.disks {
+		if d != nil && s.packed && !d.exclusive {
+			d.packer.removeLeftovers()
+		}
 	}
 	if s.finalized = true; s.Stored != nil {
 		s.Stored()
@@ -387,6 +435,9 @@ func (s *Set) Close() error {
 		}
 		if d.writer != nil && d.writer.base != nil {
 			errs = errors.Join(errs, d.writer.base.Close())
+		}
+		if d.packer != nil {
+			d.packer.close(d.named)
 		}
 		// The name belongs to this set as long as the file is open.
 		if mine, err := d.file.Stat(); err == nil {

@@ -116,7 +116,7 @@ func (s *Set) Take(ctx context.Context, number int, from Source, progress func(a
 	}
 	var done int64
 	zeroUntil := func(off int64) error { // the previous backup may have data there
-		if off == done || s.disks[number].writer.base == nil {
+		if off == done || !s.disks[number].incremental() {
 			return nil
 		}
 		return s.Zero(number, done, off-done)

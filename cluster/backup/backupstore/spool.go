@@ -97,7 +97,7 @@ func (f Folders) unspool(ctx context.Context, p ManifestImage) error {
 		return err
 	}
 	defer spool.Close()
-	file, err := lock(f.Dir, p.incomingPath()+partial)
+	file, _, err := lock(f.Dir, p.incomingPath()+partial)
 	if err != nil {
 		return err
 	}

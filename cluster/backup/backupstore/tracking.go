@@ -12,8 +12,11 @@ import (
 // baseline returns the name and the checksums of the image that a disk's backup builds on; nothing for a full backup.
 func (s *Set) baseline(number int) (name string, sums cbt.Baseline) {
 	d, err := s.disk(number, 0, 0)
-	if err != nil || d.writer.base == nil {
+	if err != nil || !d.incremental() {
 		return "", nil
+	}
+	if s.packed {
+		return d.base.name, d.packer.baseline
 	}
 	return d.writer.base.images[0].name, tolerant(d.writer.base.SegmentSums)
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// Backups are sent to another site unchanged, image by image. There they are also stored in Folders, but only after
+// Backups are sent to another site as qcow2 images (see Converted), one by one. There they are also stored in Folders, but only after
 // verification. Until then they are in the directory incoming, named by their checksums. An image that has its final
 // name is never modified or replaced.
 const (

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
+	"slices"
 	"sort"
 	"time"
 
@@ -30,6 +32,16 @@ type verification struct {
 	Sum    string    `json:"sum"` // of the image: another one may take its name
 	Time   time.Time `json:"time"`
 	Damage string    `json:"damage,omitempty"`
+	// Suspects is how many of an index's packs were suspect. More of them outdate the result.
+	Suspects int `json:"suspects,omitempty"`
+}
+
+func newVerification(i *image, at time.Time, damage error, suspects int) verification {
+	v := verification{Sum: i.sum(), Time: at, Suspects: suspects}
+	if damage != nil {
+		v.Damage = textfmt.Short(damage.Error(), maxDamageLength)
+	}
+	return v
 }
 
 func verificationFile(i *image, generation int) string {
@@ -68,10 +80,10 @@ func lastVerification(dir fsproxy.Dir, i *image) (v verification) {
 // recordVerification stores a result if it can: the directory may be read-only or full. An image without a record is
 // verified again.
 func recordVerification(dir fsproxy.Dir, i *image, damage error) verification {
-	v := verification{Sum: i.sum(), Time: time.Now().UTC()}
-	if damage != nil {
-		v.Damage = textfmt.Short(damage.Error(), maxDamageLength)
-	}
+	return storeVerification(dir, i, newVerification(i, time.Now().UTC(), damage, 0))
+}
+
+func storeVerification(dir fsproxy.Dir, i *image, v verification) verification {
 	content, err := json.Marshal(v)
 	if _, deleted := dir.Lstat(i.name); err != nil || deleted != nil || dir.MkdirAll(verificationDir, 0o700) != nil {
 		return v
@@ -128,7 +140,12 @@ func recordedDamage(dir fsproxy.Dir, c *Chain) string {
 func (w *Backup) RecordDamage(dir fsproxy.Dir) (found bool) {
 	for _, c := range w.Disks {
 		for _, i := range c.images {
-			if i.damage != nil {
+			if i.index != nil && len(i.packs.damaged) > 0 { // the next scan finds the backups that need the damaged blobs
+				markSuspects(dir, i.index.Series, i.packs.damaged)
+				last := lastVerification(dir, i)
+				storeVerification(dir, i, newVerification(i, last.Time, slices.Collect(maps.Values(i.packs.damaged))[0], last.Suspects))
+				found = true
+			} else if i.damage != nil {
 				recordVerification(dir, i, i.damage)
 				found = true
 			}

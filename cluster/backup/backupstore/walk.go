@@ -11,9 +11,10 @@ import (
 
 const (
 	// walkBytes is how much Walk reads at once, and readAhead how many such reads each reader may be ahead.
-	walkBytes  = 4 * ClusterBytes
-	readAhead  = 16
-	maxReaders = 8
+	walkBytes = 16 * ClusterBytes
+	readAhead = 2
+	// Readers also wait for the storage, so there are at least minReaders.
+	minReaders, maxReaders = 8, 64
 )
 
 var walkBuffers = sync.Pool{New: func() any { return new([walkBytes]byte) }}
@@ -28,7 +29,7 @@ type pendingRead struct {
 // Walk calls to for each nonzero cluster of a disk, in order, and progress with the offset reached. Both run on the
 // calling goroutine, while others read, decrypt and verify.
 func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, progress func(at int64)) error {
-	readers := min(runtime.GOMAXPROCS(0), maxReaders)
+	readers := min(max(runtime.GOMAXPROCS(0), minReaders), maxReaders)
 	if _, isRaw := s.(Raw); isRaw { // there is nothing to compute
 		readers = 1
 	}

@@ -262,10 +262,17 @@ func (w *writer) writeRefcounts(at int64) (tableClusters int, end int64, err err
 // unusableBase returns why an image can't build on base, or "" if it can.
 func unusableBase(base *Chain, size int64) string {
 	switch {
-	case base.Size() > size:
-		return fmt.Sprintf("%s is from a larger disk", base.images[0].name)
+	case base.images[0].index != nil:
+		return base.images[0].name + " has a later format"
 	case len(base.images) == MaxChain:
 		return fmt.Sprintf("%s has reached the limit of %d earlier backups in its chain", base.images[0].name, MaxChain-1)
+	}
+	return largerBase(base, size)
+}
+
+func largerBase(base *Chain, size int64) string {
+	if base.Size() > size {
+		return base.images[0].name + " is from a larger disk"
 	}
 	return ""
 }

@@ -25,8 +25,12 @@ func (c *Catalog) Gate(guest string) *retention.Gate {
 		if t.To == nil || len(t.To.Guests) > 0 && !slices.Contains(t.To.Guests, guest) {
 			continue
 		}
-		if b := t.Record(c.deps.Node.Document(site.RecordKind, t.RecordName(guest))).Sending; b != nil {
-			g.Sending = append(g.Sending, b.Directory)
+		r := t.Record(c.deps.Node.Document(site.RecordKind, t.RecordName(guest)))
+		if b := r.Sending; b != nil {
+			g.Sending = append(g.Sending, retention.Sent{Directory: b.Directory, Number: b.Number})
+		}
+		if b := r.Base; b != nil && !r.TakenOver {
+			g.Sending = append(g.Sending, retention.Sent{Directory: b.Directory, Number: b.Number, Base: true})
 		}
 	}
 	return g

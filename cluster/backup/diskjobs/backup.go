@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"syscall"
+	"time"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/consensus"
@@ -27,7 +29,8 @@ type BackupRequest struct {
 	NoFreeze         bool
 	AllowUnencrypted bool // although earlier backups were encrypted
 	Planned          bool
-	Job              string // ID for the DiskJob of a stopped guest
+	Lock             time.Duration // for storage that can lock files
+	Job              string        // ID for the DiskJob of a stopped guest
 	Operator         string
 }
 
@@ -103,6 +106,9 @@ func (d *Manager) openTarget(ctx context.Context, o BackupRequest, a raftstate.A
 		return t, fmt.Errorf("open the directory of the backup: %w", err)
 	}
 	t = backupTarget{hasSpace: func() error { return nil }, cancel: cancel}
+	if _, running := d.targets.LoadOrStore(o.Guest, dir); !running {
+		context.AfterFunc(session, func() { d.targets.CompareAndDelete(o.Guest, dir) })
+	}
 	if home := d.storageUnder(dir); home != "" {
 		t.hasSpace = func() error { return checkSpace(home) }
 	}
@@ -115,10 +121,18 @@ func (d *Manager) openTarget(ctx context.Context, o BackupRequest, a raftstate.A
 	return t, err
 }
 
+// BackupStalled returns how long a guest's backup on this host has been waiting for a response from its target.
+func (d *Manager) BackupStalled(guest string) time.Duration {
+	if dir, running := d.targets.Load(guest); running {
+		return dir.(fsproxy.Target).Stalled()
+	}
+	return 0
+}
+
 // storageUnder returns a directory of the guests that is on the same file system, or "".
 func (d *Manager) storageUnder(dir fsproxy.Dir) string {
 	info, err := dir.Lstat(".")
-	if err != nil {
+	if _, isObjectStore := dir.(fsproxy.Retainer); err != nil || isObjectStore {
 		return ""
 	}
 	device := info.Sys().(*syscall.Stat_t).Dev
@@ -129,6 +143,13 @@ func (d *Manager) storageUnder(dir fsproxy.Dir) string {
 }
 
 func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupRequest, a raftstate.Assignment) (*backupstore.Set, error) {
+	if store, is := dir.(fsproxy.Retainer); is && o.Raw {
+		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, backupstore.ErrRawObject)
+	} else if is && o.Lock > 0 {
+		if err := store.CheckRetain(); err != nil {
+			return nil, err
+		}
+	}
 	begin := backupstore.Begin
 	if o.Raw {
 		begin = backupstore.BeginRaw
@@ -141,6 +162,9 @@ func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupRequ
 		return nil, errors.Join(fmt.Errorf("%w: %w", errdefs.ErrRefused, err), set.Close())
 	}
 	if !o.Raw {
+		if d.deps.Node.CheckLevel(backupplan.PackedLevel) == nil { // until level 6
+			set.Pack(o.Lock)
+		}
 		set.AvoidDamaged(o.Directory, d.deps.Catalog.Backups(&a))
 		set.Stored = func() { d.deps.Catalog.Publish(d.deps.Tasks.Context(), a.Guest, o.Directory) }
 	}

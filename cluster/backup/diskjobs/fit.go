@@ -3,11 +3,11 @@ package diskjobs
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
@@ -40,7 +40,7 @@ func (o Request) Check() error {
 	if o.Kind == hostinfo.JobSnapshot {
 		errs = append(errs, names.Snapshot(o.Snapshot))
 	}
-	if dir := o.From.Directory; dir != "" && (!filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil) {
+	if dir := o.From.Directory; dir != "" && backupplan.CheckTarget(dir) != nil {
 		errs = append(errs, fmt.Errorf("%s is not a normalized absolute path of a directory on a host", textfmt.Shell(dir)))
 	}
 	if o.Storage != "" {

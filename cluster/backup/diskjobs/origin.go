@@ -148,7 +148,7 @@ func (d *Manager) open(from Origin) (*openedDisks, error) {
 func (d *Manager) openByName(from Origin) (*openedDisks, error) {
 	switch {
 	case from.Directory != "":
-		dir, err := backupstore.Retry(func() (*fsproxy.Remote, error) {
+		dir, err := backupstore.Retry(func() (fsproxy.Target, error) {
 			return d.deps.Config.OpenTarget(d.deps.Tasks.Context(), from.Directory)
 		})
 		if err != nil {

@@ -37,6 +37,7 @@ type Source struct {
 	Point   restorepoint.Point
 	Targets hostfile.Targets
 	KeysDir string
+	Buckets config.Buckets
 }
 
 // Find returns a point that can be opened. A damaged one can: all that is read is verified.
@@ -58,5 +59,5 @@ func (p *Points) Local(guest, id string) (Source, error) {
 	if err == nil && !slices.Contains(point.Hosts, p.Config.Name) {
 		err = errdefs.Errorf("the restore point is on %s: run this command there", strings.Join(point.Hosts, " or "))
 	}
-	return Source{point, p.Config.DumpTargets(), p.Config.KeysDir()}, err
+	return Source{point, p.Config.DumpTargets(), p.Config.KeysDir(), p.Config.S3}, err
 }

@@ -66,6 +66,9 @@ type Point struct {
 	Hardware Hardware `json:"hardware"`
 	Memory   bool     `json:"memory,omitempty"` // it includes the guest's memory
 	Parent   string   `json:"parent,omitempty"` // ID of the point that it is an increment of
+	// Packed is true for a compressed backup, whose files are Directory/GUEST-DISK.Number.index and the packs that these
+	// list. It needs no other point.
+	Packed bool `json:"packed,omitempty"`
 	// Reflink is true for a reflink snapshot, whose files are Directory/GUEST-DISK.raw.
 	Reflink bool `json:"reflink,omitempty"`
 

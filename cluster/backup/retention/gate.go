@@ -29,11 +29,12 @@ func (v *Veto) Error() string { return v.text }
 // Vetoed reports whether err is a Veto.
 func Vetoed(err error) bool { return errors.As(err, new(*Veto)) }
 
-// Deletion proposes to delete a snapshot, or the end of a chain.
+// Deletion proposes to delete a snapshot, the end of a chain, or some packed backups.
 type Deletion struct {
 	Guest, Directory string
 	Snapshot         string // its name, if it is one
 	After            int    // the highest backup number that stays; 0: none
+	Only             []int  // if not nil, the numbers of the packed backups to delete
 	Points           int    // how many complete points the directory has, which the catalog may not all list
 	// MinAge is how old the points must be.
 	MinAge time.Duration
@@ -43,7 +44,7 @@ type Deletion struct {
 
 // Covers reports whether the deletion includes a point.
 func (d Deletion) Covers(p restorepoint.Point) bool {
-	return !p.Offsite && p.Directory == d.Directory && (d.After == 0 || p.Number > d.After)
+	return !p.Offsite && p.Directory == d.Directory && (d.After == 0 || p.Number > d.After) && (d.Only == nil || slices.Contains(d.Only, p.Number))
 }
 
 // Gate has the facts about one guest name that decide a deletion.
@@ -53,8 +54,24 @@ type Gate struct {
 	Hold   *Hold
 	// CurrentLock returns the lock that plans and sites would give a point now, in seconds.
 	CurrentLock func(restorepoint.Point) int64
-	// Sending and InUse are directories.
-	Sending, InUse []string
+	// Sending are the backups that site copies need. InUse are directories.
+	Sending []Sent
+	InUse   []string
+}
+
+// Sent is a backup in transit to another site, or with Base the one that the next copy is compared with.
+type Sent struct {
+	Directory string
+	Number    int
+	Base      bool
+}
+
+// needs reports whether a deletion would disturb the site copy. A base is not worth keeping a whole folder for.
+func (s Sent) needs(d Deletion) bool {
+	if d.Only == nil {
+		return s.Directory == d.Directory && !s.Base
+	}
+	return s.Directory == d.Directory && slices.Contains(d.Only, s.Number)
 }
 
 // Check returns nil or a *Veto.
@@ -81,7 +98,7 @@ func (g *Gate) Check(d Deletion) error {
 		return &Veto{Locked, "the restore point is not in the catalogue yet, and may be locked: try again later"}
 	case d.Explicit:
 		return nil
-	case slices.Contains(g.Sending, d.Directory):
+	case slices.ContainsFunc(g.Sending, func(s Sent) bool { return s.needs(d) }):
 		return &Veto{Sending, "it is being sent to another site"}
 	case slices.Contains(g.InUse, d.Directory):
 		return &Veto{InUse, "it is being read"}
@@ -151,6 +168,9 @@ func (g *Gate) Explain(points []restorepoint.Point, expired string, wall time.Ti
 		}
 		unwanted := slices.Contains(p.Retention, expired)
 		d := Deletion{Directory: p.Directory, After: max(0, p.Number-1)}
+		if p.Packed {
+			d = Deletion{Directory: p.Directory, Only: []int{p.Number}}
+		}
 		if p.Name != "" && !p.Expires.IsZero() && wall.After(p.Expires) {
 			unwanted, d.MinAge = true, p.Expires.Sub(p.Time)
 		}

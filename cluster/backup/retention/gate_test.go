@@ -34,7 +34,7 @@ func TestGate(t *testing.T) {
 		"locked and missing":     {func(g *Gate, _ *Deletion) { g.Points[1].LockSeconds, g.Points[1].MissingSince = day, noon }, Locked},
 		"unlisted":               {func(_ *Gate, d *Deletion) { d.Points++ }, ""},
 		"unlisted beside a lock": {func(g *Gate, d *Deletion) { d.Points, g.Points[2].LockSeconds = 3, day }, Locked},
-		"being sent":             {func(g *Gate, _ *Deletion) { g.Sending = []string{"old"} }, Sending},
+		"being sent":             {func(g *Gate, _ *Deletion) { g.Sending = []Sent{{Directory: "old"}} }, Sending},
 		"being restored":         {func(g *Gate, _ *Deletion) { g.InUse = []string{"old"} }, InUse},
 		"clock has jumped":       {func(_ *Gate, d *Deletion) { d.MinAge = 2 * time.Hour }, TooYoung},
 		"successor unverified":   {func(g *Gate, _ *Deletion) { g.Points[2].Verified = time.Time{} }, LastVerified},

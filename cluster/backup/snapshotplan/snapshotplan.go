@@ -114,6 +114,15 @@ func Sources(a *raftstate.Assignment) []string {
 	return backupplan.Sources(a)[:1]
 }
 
+// SourcesBeside is Sources during a planned backup, which may take hours or hang: the other host takes the snapshot, if
+// it can. backup may be nil.
+func SourcesBeside(a *raftstate.Assignment, backup *backupplan.Claim) []string {
+	if all := backupplan.Sources(a); a.Runs() && backup != nil && !backup.Checking && len(all) > 1 && all[0] == backup.Host {
+		return all[1:]
+	}
+	return Sources(a)
+}
+
 // Posted is a plan as stored in the document store. Created and Since are as in backupplan.Posted.
 type Posted struct {
 	Plan

@@ -67,6 +67,9 @@ func (l *client) renew(ctx context.Context, guest string, affected func(last *ba
 	if !exists || last == nil || !affected(last) || last.At.Equal(l.record(l.to, guest).Renewed) {
 		return nil
 	}
+	if err := l.update(ctx, l.to, guest, func(r *site.Record) { r.Base = nil }); err != nil {
+		return err
+	}
 	if err := l.deps.Backups.StartNewSeries(ctx, &a); err != nil {
 		return err
 	}

@@ -128,7 +128,7 @@ func (s *Sites) Authenticate(token string) (*site.Site, bool) {
 // missing if a file server is not mounted.
 func directory(t *site.Site) string { return filepath.Join(t.From.Directory, t.Name) }
 
-func (s *Sites) openTarget(path string) (*fsproxy.Remote, error) {
+func (s *Sites) openTarget(path string) (fsproxy.Target, error) {
 	return s.deps.Config.OpenTarget(s.deps.Tasks.Context(), path)
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
@@ -46,6 +47,7 @@ const (
 
 var (
 	errGone    = errors.New("it can't be read")
+	errNoBase  = errors.New("the other site can't continue the series")
 	errNotMine = errors.New("this host is no longer responsible for sending it")
 )
 
@@ -214,7 +216,7 @@ func (l *client) fail(ctx context.Context, guest string, b *backupplan.Backup, w
 		}
 		r.Error, r.TakenOver = text, r.TakenOver || refusal.TakenOver
 		if damaged {
-			r.Done = b.At
+			r.Done, r.Base = b.At, nil
 		}
 		if refusal.Damaged || errors.Is(why, errGone) { // the plan's next backup takes its place
 			r.Sending, r.Bytes, r.OfBytes = nil, 0, 0
@@ -228,75 +230,140 @@ func (l *client) fail(ctx context.Context, guest string, b *backupplan.Backup, w
 	}
 }
 
-// send sends a backup to the site, after the earlier ones of its series that the site lacks.
-func (l *client) send(ctx context.Context, task *operations.Task, guest string, b *backupplan.Backup) (err error) {
-	gone := func(err error) error {
-		if backupstore.IsUnreadable(err) {
-			return err
-		}
-		return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.deps.Config.Name, errGone, err)
+// gone marks the error of reading a backup as permanent, unless its storage has failed.
+func (l *client) gone(b *backupplan.Backup, err error) error {
+	if backupstore.IsUnreadable(err) {
+		return err
 	}
+	return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.deps.Config.Name, errGone, err)
+}
+
+// images are the files of one copy.
+type images interface {
+	Read(piece backupstore.ManifestImage, data []byte, at int64) error
+	NewDeltaEncoder(piece backupstore.ManifestImage, at int64) (*backupstore.DeltaEncoder, error)
+}
+
+// storedImages are those of a backup in a qcow2 chain.
+type storedImages struct {
+	backupstore.Manifest
+	dir  fsproxy.Dir
+	keys encryption.Keys
+}
+
+func (s storedImages) Read(piece backupstore.ManifestImage, data []byte, at int64) error {
+	return s.ReadImage(s.dir, piece, data, at, s.keys)
+}
+
+func (s storedImages) NewDeltaEncoder(piece backupstore.ManifestImage, at int64) (*backupstore.DeltaEncoder, error) {
+	return backupstore.NewDeltaEncoder(s.dir, s.Manifest, piece, at, s.keys)
+}
+
+// send sends a backup to the site.
+func (l *client) send(ctx context.Context, task *operations.Task, guest string, b *backupplan.Backup) (err error) {
 	dir, err := l.deps.Config.OpenTarget(ctx, b.Directory)
 	if err != nil {
-		return gone(err)
+		return l.gone(b, err)
 	}
 	defer dir.Close()
 	defer func() { err = cmp.Or(dir.Err(), err) }() // the backup is neither gone nor damaged then
-	var busy time.Duration
-	for number := b.Number; ; {
-		if !l.mine(guest, b) {
-			return errNotMine
+	packed, err := backupstore.IsPacked(dir, guest, b.Number)
+	if err != nil {
+		return l.gone(b, err)
+	}
+	if !packed {
+		return l.sendChain(ctx, task, dir, guest, b)
+	}
+	if err = l.sendPacked(ctx, task, dir, guest, b, l.record(l.to, guest).Base); errors.Is(err, errNoBase) {
+		if err = l.update(ctx, l.to, guest, func(r *site.Record) { r.Base = nil }); err == nil {
+			err = l.sendPacked(ctx, task, dir, guest, b, nil)
 		}
+	}
+	if errors.Is(err, backupstore.ErrDamaged) {
+		l.deps.Catalog.Refresh(guest)
+	}
+	return err
+}
+
+// sendPacked sends the changes since base, or with a nil base the first copy of a series. Backups in between are skipped.
+func (l *client) sendPacked(ctx context.Context, task *operations.Task, dir fsproxy.Dir, guest string, b *backupplan.Backup, base *site.Base) error {
+	c, err := backupstore.Convert(dir, b.Directory, guest, b.Number, base, l.deps.Keyring.Keys())
+	if err != nil {
+		return l.gone(b, err)
+	}
+	defer c.Close()
+	a, err := l.deliver(ctx, task, c, b, c.Manifest)
+	refusal, _ := errors.AsType[refusedError](err)
+	switch {
+	case c.Number > 1 && (refusal.Damaged || err == nil && a.Has < c.Number):
+		return errNoBase
+	case err != nil:
+		return err
+	}
+	return l.arrived(ctx, b, b.Number, c.Manifest, &c.Sent, a.Newest)
+}
+
+// sendChain sends a backup in a qcow2 chain, after the earlier ones that the site lacks.
+func (l *client) sendChain(ctx context.Context, task *operations.Task, dir fsproxy.Dir, guest string, b *backupplan.Backup) error {
+	for number := b.Number; ; {
 		p, err := backupstore.NewManifest(dir, guest, number, l.deps.Keyring.Keys())
 		if err != nil {
-			return gone(err)
+			return l.gone(b, err)
 		}
-		offer, err := json.Marshal(p)
+		a, err := l.deliver(ctx, task, storedImages{p, dir, l.deps.Keyring.Keys()}, b, p)
 		if err != nil {
 			return err
 		}
+		if a.Has >= number {
+			if err := l.arrived(ctx, b, number, p, nil, a.Newest); err != nil || number == b.Number {
+				return err
+			}
+		}
+		number = min(a.Has, b.Number-1) + 1
+	}
+}
+
+// deliver offers and uploads a copy, until the site answers that it has the copy, or lacks earlier ones of its series.
+func (l *client) deliver(ctx context.Context, task *operations.Task, from images, b *backupplan.Backup, p backupstore.Manifest) (Answer, error) {
+	offer, err := json.Marshal(p)
+	if err != nil {
+		return Answer{}, err
+	}
+	for busy := time.Duration(0); l.mine(p.Guest, b); {
 		a, err := l.ask(ctx, "offer", offer)
 		if a.Busy { // a large copy takes hours to inspect: leave the link to the other guests
 			throttle.Sleep(ctx, busy)
 			busy = min(2*busy+requestGap, lockTimeout)
 			continue
 		}
-		switch busy = 0; {
-		case err != nil:
-		case a.Has >= number:
-			if err = l.arrived(ctx, b, p, a.Newest); err == nil && number == b.Number {
-				return nil
-			}
-			number = min(a.Has, b.Number-1) + 1
-		case a.Has >= 0 && a.Has < number-1:
-			number = a.Has + 1
-		default:
-			err = l.upload(ctx, task, dir, b, p, a)
+		if busy = 0; err != nil || a.Has >= 0 && a.Has != p.Number-1 {
+			return a, err
 		}
-		if err != nil {
-			return err
+		if err := l.upload(ctx, task, from, b, p, a); err != nil {
+			return a, err
 		}
 	}
+	return Answer{}, errNotMine
 }
 
 func (l *client) mine(guest string, b *backupplan.Backup) bool {
 	return l.isCurrent(l.to) && l.sender(guest, b) == l.deps.Config.Name
 }
 
-// arrived records a complete copy in the cluster, which is b or an earlier one of its series.
-func (l *client) arrived(ctx context.Context, b *backupplan.Backup, p backupstore.Manifest, newest time.Time) error {
-	guest, number := p.Guest, p.Number
+// arrived records a complete copy in the cluster, which is of b or of an earlier backup in its chain.
+func (l *client) arrived(ctx context.Context, b *backupplan.Backup, number int, p backupstore.Manifest, base *site.Base, newest time.Time) error {
+	guest := p.Guest
 	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
 	a, _ := l.deps.Node.Guest(guest)
 	return l.update(ctx, l.to, guest, func(r *site.Record) {
-		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Time: newest, Sending: b, Ran: r.Ran}); number == b.Number {
+		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Base: base, Time: newest, Sending: b, Ran: r.Ran}); number == b.Number {
 			r.Sending, r.Done = nil, b.At
 		}
 	})
 }
 
 // upload sends what the site lacks of a backup, until it has everything or reports that it is busy.
-func (l *client) upload(ctx context.Context, task *operations.Task, dir fsproxy.Dir, b *backupplan.Backup, p backupstore.Manifest, offered Answer) error {
+func (l *client) upload(ctx context.Context, task *operations.Task, from images, b *backupplan.Backup, p backupstore.Manifest, offered Answer) error {
 	var done, all int64
 	have := offered.Have
 	for k, i := range p.Images {
@@ -307,9 +374,9 @@ func (l *client) upload(ctx context.Context, task *operations.Task, dir fsproxy.
 	}
 	var lastReport time.Time
 	for k, i := range p.Images {
-		next := l.rawSender(dir, p, i)
+		next := l.rawSender(from, p, i)
 		if offered.Seeded {
-			next = l.deltaSender(dir, p, i)
+			next = l.deltaSender(from, p, i)
 		}
 		for at := have[k]; at < i.Bytes; {
 			if !l.mine(p.Guest, b) {
@@ -339,10 +406,12 @@ func (l *client) upload(ctx context.Context, task *operations.Task, dir fsproxy.
 type chunkSender func(ctx context.Context, at int64, limit int) (Answer, error)
 
 // rawSender sends all of an image.
-func (l *client) rawSender(dir fsproxy.Dir, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
+func (l *client) rawSender(from images, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
 	return func(ctx context.Context, at int64, limit int) (Answer, error) {
 		data := make([]byte, min(int64(limit), i.Bytes-at))
-		if err := p.ReadImage(dir, i, data, at, l.deps.Keyring.Keys()); err != nil {
+		if err := from.Read(i, data, at); backupstore.IsUnreadable(err) {
+			return Answer{}, err
+		} else if err != nil {
 			return Answer{}, fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
 		}
 		a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data)
@@ -352,17 +421,19 @@ func (l *client) rawSender(dir fsproxy.Dir, p backupstore.Manifest, i backupstor
 }
 
 // deltaSender sends only the clusters of an image that the site does not already have.
-func (l *client) deltaSender(dir fsproxy.Dir, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
+func (l *client) deltaSender(from images, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
 	var encoder *backupstore.DeltaEncoder
 	return func(ctx context.Context, at int64, limit int) (a Answer, err error) {
 		if encoder == nil {
-			encoder, err = backupstore.NewDeltaEncoder(dir, p, i, at, l.deps.Keyring.Keys())
+			encoder, err = from.NewDeltaEncoder(i, at)
 		}
 		var r backupstore.Delta
 		if err == nil {
 			r, err = encoder.Next(min(limit, MaxChunkBytes-backupstore.DeltaHeaderBytes))
 		}
-		if err != nil {
+		if backupstore.IsUnreadable(err) {
+			return a, err
+		} else if err != nil {
 			return a, fmt.Errorf("%w: %w", errGone, err)
 		}
 		if a, err = l.ask(ctx, fmt.Sprintf("sums/%s/%s/%d", p.Guest, i.Sum, at), r.Encode()); err != nil || a.Busy {

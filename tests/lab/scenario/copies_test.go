@@ -94,7 +94,7 @@ func (s *stage) backUp() {
 	s.backup = l.copyUnder(replica, backupArgs(replica)...)
 	l.unharmed()
 	var first, second int
-	sizes := s.onHost(replica, fmt.Sprintf("stat -c %%s %s/%s-disk0.[12].qcow2", backupDir, guestName))
+	sizes := s.onHost(replica, fmt.Sprintf("cd %s/%s-disk0.packs; cat 1-* | wc -c; cat 2-* | wc -c", backupDir, guestName))
 	if _, err := fmt.Sscan(sizes, &first, &second); err != nil || second > first/4 {
 		s.Errorf("the second backup is no increment: they have %s bytes", strings.Fields(sizes))
 	}

@@ -51,6 +51,7 @@ printf 'write report "%s"\nfeature needs_recovery\n' "$NAME" | debugfs -w -f - '
 type point struct {
 	*testing.T
 	reader  *filerestore.Reader
+	chain   backupstoretest.Chain
 	dir     string
 	content []byte // of report, which only the incremental backup has
 }
@@ -59,7 +60,7 @@ type point struct {
 func newPoint(t *testing.T, bulkMiB int) point {
 	parts.Need(t, "guestfish", "sfdisk", "mkntfs", "mke2fs")
 	chain := backupstoretest.New(t)
-	p := point{t, &filerestore.Reader{Source: exports.Source{KeysDir: chain.KeysDir}}, t.TempDir(), make([]byte, 3<<20+17)}
+	p := point{t, &filerestore.Reader{Source: exports.Source{KeysDir: chain.KeysDir}}, chain, t.TempDir(), make([]byte, 3<<20+17)}
 	t.Cleanup(p.reader.Close)
 	rand.Read(p.content)
 	backupstoretest.Check(os.WriteFile(p.dir+"/report", p.content, 0o644))
@@ -150,7 +151,8 @@ func TestFilesComeBack(t *testing.T) {
 		}
 	}
 
-	p.shell("printf rotten | dd bs=1M seek=16 conv=notrunc of=" + p.reader.Source.Point.Directory + "/ehr-disk0.1.qcow2.age")
+	inBulk := bytes.Index(backupstoretest.Must(os.ReadFile(p.dir+"/linux")), bytes.Repeat([]byte("y\n"), 1<<20)) + 1<<20
+	p.chain.DamageAt(t, int64(inBulk))
 	got, err := p.try(exports.FileRequest{Format: exports.Raw, Path: linux + "bulk"})
 	if !errors.Is(err, backupstore.ErrDamaged) || !bytes.HasPrefix(bytes.Repeat([]byte("y\n"), 16<<20), got) {
 		t.Errorf("a file with a damaged block: %d bytes, %v", len(got), err)

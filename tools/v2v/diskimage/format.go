@@ -19,7 +19,8 @@ const (
 	QCOW      Format = "qcow" // version 1; this and the following formats are read-only
 	QED       Format = "qed"
 	Parallels Format = "parallels"
-	OVA       Format = "ova" // an archive of an OVF descriptor and its disks
+	OVA       Format = "ova"           // an archive of an OVF descriptor and its disks
+	Backup    Format = "pollux-backup" // the index of a packed backup; recognized by its name
 )
 
 // drivers maps formats to qemu-img's driver names.

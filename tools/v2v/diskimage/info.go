@@ -52,7 +52,9 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 			i.ActualBytes += blocksOf(st)
 		}
 	}
-	if s.backup != nil {
+	if s.format == Backup {
+		i.Notes = append(i.Notes, fmt.Sprintf("It is the index of a backup from %s, whose data is in the .packs directory beside it.", s.backup.Time().Format(time.DateTime)))
+	} else if s.backup != nil {
 		files := s.backup.Files()
 		i.ActualBytes = allocated(files...)
 		i.Notes = append(i.Notes, fmt.Sprintf("It is a backup from %s, in a chain of %d images.", s.backup.Time().Format(time.DateTime), len(files)))

@@ -161,13 +161,13 @@ func usedByQEMU(f *os.File) bool {
 
 // detect determines the image's format, and rejects images that cannot be imported.
 func (s *source) detect(format Format) error {
-	if backupstore.IsEncryptedName(s.file.Name()) {
+	if name := s.file.Name(); backupstore.IsEncryptedName(name) || format != Raw && backupstore.IsIndexName(name) {
 		if err := s.detectBackup(); err != nil || s.backup != nil {
 			return err
 		}
 	}
 	if format != Raw && encryption.IsEncrypted(s) {
-		return errors.New("it is encrypted with age: give a backup its original name, NAME.N.qcow2.age, or decrypt any other file first")
+		return errors.New("it is encrypted with age: give a backup its original name, NAME.N.index.age or NAME.N.qcow2.age, or decrypt any other file first")
 	}
 	head := make([]byte, SectorBytes)
 	n, err := s.ReadAt(head, 0)
@@ -219,7 +219,9 @@ func (s *source) detectBackup() error {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	s.backup, s.from, s.at, s.n = b, b, 0, b.Size()
-	s.content = content{format: QCOW2, size: b.Size(), direct: true}
+	if s.content = (content{format: QCOW2, size: b.Size(), direct: true}); b.Packed() {
+		s.format = Backup
+	}
 	return nil
 }
 

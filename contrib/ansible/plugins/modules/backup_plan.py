@@ -18,7 +18,7 @@ options:
   keep_yearly: {description: Also keep one backup for each of this many years., type: int}
   lock_seconds: {description: Minimum age of the backups. It cannot be shortened for existing ones., type: int}
   allow_deletion: {description: Confirm that shortening these deletes existing backups., type: bool}
-  full_every: {description: Length of a backup chain. Its first backup is a full backup., type: int}
+  full_every: {description: Length of a backup chain. Its first backup is a full backup. 0 means no limit., type: int}
   check: {description: Read each backup back before it counts as good., type: bool}
 """
 
