@@ -53,6 +53,9 @@ type object struct {
 	others   []string // the newer versions and all delete markers
 }
 
+// nullVersion is that of an object in a bucket without versioning. Some servers list it, but reject it in requests.
+const nullVersion = "null"
+
 // Err wraps fsproxy.ErrUnavailable once the session has failed.
 func (s *session) Err() error {
 	if err := context.Cause(s.ctx); err != nil {
@@ -218,7 +221,10 @@ func (s *session) get(o object, p []byte, off int64) error {
 		return err
 	}
 	for attempt := 0; len(p) > 0; attempt++ {
-		options := minio.GetObjectOptions{VersionID: o.version}
+		var options minio.GetObjectOptions
+		if o.version != nullVersion || len(o.others) > 0 {
+			options.VersionID = o.version
+		}
 		if err := options.SetRange(off, off+int64(len(p))-1); err != nil {
 			return err
 		}
@@ -240,6 +246,9 @@ func (s *session) remove(o object) error {
 	key := o.key
 	for _, version := range append(slices.Clone(o.others), o.version) {
 		err := s.client.RemoveObject(s.ctx, s.store.Bucket, key, minio.RemoveObjectOptions{VersionID: version})
+		if version == nullVersion && minio.ToErrorResponse(err).Code == minio.InvalidArgument {
+			err = s.client.RemoveObject(s.ctx, s.store.Bucket, key, minio.RemoveObjectOptions{})
+		}
 		// Servers use different codes for a lock, and some the same as for a missing permission.
 		if status := minio.ToErrorResponse(err).StatusCode; status == http.StatusForbidden || status == http.StatusBadRequest {
 			if _, until := s.retention(key, version); until.After(time.Now().Add(-clockSkew)) {

@@ -92,8 +92,13 @@ func TestALockCoversOlderData(t *testing.T) {
 
 // Retention frees all versions, in buckets with and without versioning, once the locks have ended.
 func TestPruningFreesTheBucket(t *testing.T) {
-	s := Start(t)
-	for bucket, lock := range map[string]time.Duration{"locked": 2 * time.Second, "plain": 0} {
+	versioning, noVersioning := Start(t), start(t)
+	for _, c := range []struct {
+		server Server
+		bucket string
+		lock   time.Duration
+	}{{versioning, "locked", 2 * time.Second}, {versioning, "plain", 0}, {noVersioning, "plain", 0}} {
+		s, bucket, lock := c.server, c.bucket, c.lock
 		s.Bucket = bucket
 		if err := folders(t, s.Store).Dir.(fsproxy.Retainer).CheckRetain(); (err == nil) != (lock > 0) {
 			t.Errorf("%s: %v", bucket, err)

@@ -32,6 +32,13 @@ type Server struct {
 
 // Start starts a Server. It builds the gateway, unless that is installed.
 func Start(t testing.TB) Server {
+	s := start(t, "--versioning-dir", t.TempDir())
+	backupstoretest.Check(s.Client.MakeBucket(t.Context(), s.Bucket, minio.MakeBucketOptions{ObjectLocking: true}))
+	return s
+}
+
+// start starts a Server that has only the bucket "plain".
+func start(t testing.TB, options ...string) Server {
 	parts.Need(t, "go")
 	dir, address := t.TempDir(), parts.Address(t)
 	program, err := exec.LookPath("versitygw")
@@ -46,8 +53,8 @@ func Start(t testing.TB) Server {
 	roots.AppendCertsFromPEM([]byte(parts.Certificate(t, dir, net.IPv4(127, 0, 0, 1))))
 	s := Server{Store: s3dir.Store{Endpoint: "https://" + address, Bucket: "locked", CredentialsFile: dir + "/credentials", CAFile: dir + "/cert.pem"}}
 	backupstoretest.Check(os.WriteFile(s.CredentialsFile, []byte("[default]\r\naws_access_key_id = pollux\r\naws_secret_access_key = se=cret\r\n"), 0o600))
-	parts.Start(t, exec.Command(program, "--quiet", "--keep-alive", "--access", "pollux", "--secret", "se=cret", "--port", address, "--cert", s.CAFile, "--key", dir+"/key.pem",
-		"posix", "--versioning-dir", t.TempDir(), t.TempDir()))
+	args := []string{"--quiet", "--keep-alive", "--access", "pollux", "--secret", "se=cret", "--port", address, "--cert", s.CAFile, "--key", dir + "/key.pem", "posix"}
+	parts.Start(t, exec.Command(program, append(append(args, options...), t.TempDir())...))
 	s.Client = backupstoretest.Must(minio.New(address, &minio.Options{
 		Creds: credentials.NewStaticV4("pollux", "se=cret", ""), Secure: true, Region: "us-east-1",
 		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}},
@@ -59,7 +66,6 @@ func Start(t testing.TB) Server {
 			t.Fatal(err)
 		}
 	}
-	backupstoretest.Check(s.Client.MakeBucket(t.Context(), s.Bucket, minio.MakeBucketOptions{ObjectLocking: true}))
 	return s
 }
 
