@@ -76,9 +76,13 @@ func (p *person) sees(text string) {
 // fill fills in a form, whose fields come in pairs with what is typed, and sends it. The page that answers is another one.
 func (p *person) fill(form string, fields ...string) {
 	p.t.Helper()
-	p.is(fmt.Sprintf("document.querySelector('form[action=%q]') && (window.before = true)", form))
+	selector := fmt.Sprintf("form[action=%q]", form)
+	if form == "" { // one that is shown again after an error
+		selector = "main form:not([action])"
+	}
+	p.is(fmt.Sprintf("document.querySelector(%q) && (window.before = true)", selector))
 	for i := 0; i < len(fields); i += 2 {
-		field := fmt.Sprintf("form[action=%q] [name=%s]", form, fields[i])
+		field := fmt.Sprintf("%s [name=%s]", selector, fields[i])
 		p.is(fmt.Sprintf("document.querySelector(%q).value = '', true", field))
 		p.do("fill in "+fields[i], chromedp.SendKeys(chromedp.CSS(field), fields[i+1]))
 	}
@@ -166,8 +170,8 @@ func TestLoginInABrowser(t *testing.T) {
 	p.is("document.querySelectorAll('form[action=\"/account/logout\"]').length === 2")
 	p.screenshot("account")
 	p.fill("/account/password", "password", first, "code", "000000", "new", second, "again", "something else")
-	p.sees("The new passwords do not match")
-	p.fill("/account/password", "password", first, "code", p.code(), "new", second, "again", second)
+	p.sees("the new passwords do not match")
+	p.fill("", "password", first, "code", p.code(), "new", second, "again", second)
 	p.is("location.pathname === '/account' && document.querySelectorAll('form[action=\"/account/logout\"]').length === 1 && !document.querySelector('[role=alert]:not([hidden])')")
 	q.sees("Log in to Pollux")
 	q.last = p.last
