@@ -19,6 +19,9 @@ func hangingImporter() {
 	var job images.ImportJob
 	json.NewDecoder(os.Stdin).Decode(&job)
 	report := images.ImportReport{Plan: &images.ImportPlan{Spec: spec()}}
+	if strings.Contains(job.File, "huge") {
+		report.Plan.SourceDisks = []images.SourceDisk{{Name: "huge", DataBytes: 1 << 50}}
+	}
 	if job.Target != "" {
 		os.MkdirAll(job.Target, 0o700)
 		os.WriteFile(filepath.Join(job.Target, "disk0.raw"), []byte("half"), 0o600)
@@ -26,6 +29,18 @@ func hangingImporter() {
 		defer time.Sleep(limit)
 	}
 	json.NewEncoder(os.Stdout).Encode(report)
+}
+
+func TestAnImportThatCannotFitIsRefused(t *testing.T) {
+	t.Parallel()
+	a, _, _ := trio(t)
+	a.upload("huge.raw", make([]byte, 4096))
+	for _, review := range []bool{true, false} {
+		_, err := a.client.ImportImage(t.Context(), "huge.raw", console.ImportImageRequest{Guest: "g", Replica: "b", DryRun: review})
+		if err == nil || !strings.Contains(err.Error(), "disk 0 does not fit") {
+			t.Errorf("as a review (%t): %v", review, err)
+		}
+	}
 }
 
 func TestACancelledImportLeavesNothing(t *testing.T) {
