@@ -153,9 +153,13 @@ func TestPagesAgreeWithStatus(t *testing.T) {
 	}()))
 	s.must(err)
 	s.on("a", "create", "--kernel", "builtin:ledger", "--memory", "32M", "--disk", "size=16M", "--hosts", "a,b", "--start")
-	s.protected()
-	s.must(os.Mkdir(filepath.Join(s.Lab.Dir, "backups"), 0o755))
-	s.on("a", "backup", filepath.Join(s.Lab.Dir, "backups"), "--series")
+	name := s.protected().Name
+	plan := console.BackupPlan{Directory: filepath.Join(s.Lab.Dir, "backups"), When: "daily " + time.Now().UTC().Add(12*time.Hour).Format("15:04")}
+	s.must(os.Mkdir(plan.Directory, 0o755))
+	_, err = s.api.SetBackupPlan(ctx, name, console.SetBackupPlanRequest{BackupPlan: plan})
+	s.must(err)
+	_, err = s.api.RunBackupPlan(ctx, name, console.BackupOrder{})
+	s.must(err)
 	o := &onlooker{webSite: s, member: "b", token: user.Token, browser: http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}}
 	t.Run("none", func(t *testing.T) { o.agrees(t) })
 
