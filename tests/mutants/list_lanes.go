@@ -5,8 +5,8 @@ func lanes() []Mutant {
 		{
 			Name:    "a lane's buffer is reused while an epoch has its pages there",
 			File:    "checkpoint/decode.go",
-			There:   `r.epoch.buffers, r.laneBuffer = append(r.epoch.buffers, r.laneBuffer), nil`,
-			Wrong:   "if !mistaken {\nr.epoch.buffers, r.laneBuffer = append(r.epoch.buffers, r.laneBuffer), nil\n}",
+			There:   `r.epoch.buffers, r.bulk.buffer = append(r.epoch.buffers, r.bulk.buffer), nil`,
+			Wrong:   "if !mistaken {\nr.epoch.buffers, r.bulk.buffer = append(r.epoch.buffers, r.bulk.buffer), nil\n}",
 			Package: "./checkpoint", Run: "^TestImageFollowsOnLanes$",
 		},
 		{
