@@ -61,10 +61,7 @@ func (o *onlooker) page(path string) (colour, text string, err error) {
 // disagreement returns how the pages differ from `pollux status` and the alarms. An alarm with one of the codes must be active.
 func (o *onlooker) disagreement(codes []string) error {
 	node, ctx := o.Node(o.member), o.t.Context()
-	plugin, err := node.Command(ctx, "", "status", "--nagios")
-	if err != nil { // with alarms it exits with 1 or 2, and the error has its output
-		plugin = err.Error()
-	}
+	plugin, _ := node.Command(ctx, "", "status", "--nagios") // its exit code is in its text too
 	status, err := node.Client().Status(ctx)
 	if err != nil {
 		return err

@@ -207,7 +207,7 @@ func (c *cluster) other(n *node) *node {
 func (n *node) command(ctx context.Context, stdin string, args ...string) (string, error) {
 	out, err := n.Exec(ctx, stdin, n.binary, append([]string{"--socket", n.config.Socket()}, args...)...)
 	if err != nil {
-		return "", errors.New(strings.ReplaceAll(err.Error(), n.binary+" --socket "+n.config.Socket(), "pollux"))
+		return out, errors.New(strings.ReplaceAll(err.Error(), n.binary+" --socket "+n.config.Socket(), "pollux"))
 	}
 	return out, nil
 }
