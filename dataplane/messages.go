@@ -36,7 +36,7 @@ func (p *process) capabilities() []string {
 	if p.agent != nil {
 		all = append(all, ipc.CommandThaw)
 	}
-	all = append(all, ipc.CommandExport, ipc.CommandPreseed, ipc.CapLockstep, ipc.CapPatches, ipc.CapBulk, ipc.CapHistory, ipc.CapBlockQueries)
+	all = append(all, ipc.CommandExport, ipc.CommandPreseed, ipc.CapLockstep, ipc.CapPatches, ipc.CapBulk, ipc.CapHistory, ipc.CapSecondCopy, ipc.CapBlockQueries)
 	if p.store.Growable() {
 		all = append(all, ipc.CapGrowDisks)
 	}

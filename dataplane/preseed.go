@@ -36,6 +36,7 @@ type preseeder struct {
 	status      *ipc.Preseed       // status of the current pre-seed; nil if idle
 	cancel      context.CancelFunc // cancels it
 	term        raftstate.Term     // the term in which it started
+	stopped     bool               // the guest was stopped in that term
 	trackedHost string             // the host for which the store may hold change sets, or ""
 	done        chan struct{}      // closed when the latest pre-seed's goroutine exits; nil before the first
 }
@@ -74,7 +75,9 @@ func (p *process) handlePreseed(to *ipc.Peer) {
 		return
 	}
 	c.end()
-	if engine == nil || a.Mode != raftstate.Protected || a.Primary != p.cfg.ProcessID {
+	protects := engine != nil && a.Mode == raftstate.Protected && a.Primary == p.cfg.ProcessID
+	c.stopped = engine == nil && a.CurrentDisk.Host == p.cfg.ProcessID.Host && a.AwaitsCopy(to.ProcessID.Host)
+	if !protects && !c.stopped {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -83,13 +86,13 @@ func (p *process) handlePreseed(to *ipc.Peer) {
 		status.Sent, status.Broke = previous.Sent, previous.Broke
 	}
 	c.to, c.status, c.cancel, c.term, c.trackedHost, c.done = *to, status, cancel, a.Term, to.ProcessID.Host, done
-	hello := checkpoint.Hello{Guest: a.Guest, Term: a.Term, Primary: a.Primary, Replica: to.ProcessID}
+	hello := checkpoint.Hello{Guest: a.Guest, Term: a.Term, Primary: p.cfg.ProcessID, Replica: to.ProcessID}
 	go func() {
 		defer close(done)
 		if previousDone != nil {
 			<-previousDone
 		}
-		p.runPreseed(ctx, *to, hello, status)
+		p.runPreseed(ctx, *to, hello, !protects, status)
 	}()
 }
 
@@ -102,23 +105,27 @@ func (p *process) expirePreseed(a raftstate.Assignment) {
 	if c.trackedHost == "" || a.Term <= c.term {
 		return
 	}
-	c.end()
+	if c.end(); c.stopped { // its last step relies on disks that nothing writes to
+		c.mu.Unlock()
+		<-c.done
+		c.mu.Lock()
+	}
 	if a.Replica.Host == c.trackedHost || !slices.Contains(a.Spec.Hosts, c.trackedHost) {
 		c.trackedHost = ""
 		p.store.DropChangeSets()
 	}
 }
 
-// runPreseed retries until ctx ends: the daemon decides when to give up. status is guarded by the preseeder's mutex.
-func (p *process) runPreseed(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, status *ipc.Preseed) {
+// runPreseed retries until ctx ends, or a stopped guest is copied: the daemon decides when to give up. status is guarded by the preseeder's mutex.
+func (p *process) runPreseed(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, stopped bool, status *ipc.Preseed) {
 	update := func(change func(*ipc.Preseed)) {
 		p.preseeder.mu.Lock()
 		defer p.preseeder.mu.Unlock()
 		change(status)
 	}
 	for pause := preseedPause; ; pause = min(2*pause, maxPreseedBackoff) {
-		err := p.preseedRounds(ctx, to, hello, update)
-		if ctx.Err() != nil {
+		err := p.preseedRounds(ctx, to, hello, stopped, update)
+		if ctx.Err() != nil || err == nil {
 			return
 		}
 		p.log.Warn("pre-seed the disks", zap.Stringer("to", to.ProcessID), zap.Error(err))
@@ -130,7 +137,7 @@ func (p *process) runPreseed(ctx context.Context, to ipc.Peer, hello checkpoint.
 }
 
 // preseedRounds is one attempt, on one connection.
-func (p *process) preseedRounds(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, update func(func(*ipc.Preseed))) error {
+func (p *process) preseedRounds(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, stopped bool, update func(func(*ipc.Preseed))) error {
 	conn, err := p.dialAny(ctx, to)
 	if err != nil {
 		return err
@@ -150,6 +157,13 @@ func (p *process) preseedRounds(ctx context.Context, to ipc.Peer, hello checkpoi
 	var total int64
 	for _, size := range p.store.Sizes() {
 		total += int64(size)
+	}
+	if stopped {
+		update(func(t *ipc.Preseed) { t.Round, t.Bytes, t.Of, t.Error = 1, 0, total, "" })
+		err := sender.CopyStopped(hello.Term)
+		update(func(t *ipc.Preseed) { t.Ready = err == nil })
+		p.notifyChange("")
+		return err
 	}
 	for round, lastLeft, ready := 1, int64(0), false; ; round++ {
 		update(func(t *ipc.Preseed) { t.Round, t.Bytes, t.Of, t.Error = round, 0, total, "" })
@@ -185,6 +199,7 @@ func (p *process) dialAny(ctx context.Context, to ipc.Peer) (_ net.Conn, failed 
 }
 
 func (p *process) addPreseedStatus(s *ipc.Status) {
+	defer func() { s.DisksUnchanged = s.Role == ipc.RoleWaiting && p.store.Unchanged() }() // last: a copy sets it before it is ready
 	if err := p.roles.Side().PreseedSpaceError(); err != nil {
 		s.AheadFull = err.Error()
 	}

@@ -185,7 +185,7 @@ func (p *process) openRoles() {
 		Guest: p.cfg.Guest, Self: p.cfg.ProcessID, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, GuestIO: &p.diskWatch, Events: p.events,
 		Boot: p.boot, Loadable: p.checkLoadable, Admit: p.admit, Grown: p.grown, Generation: func(a raftstate.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
-			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock continues from a saved state
+			if a.Boots() { // otherwise the clock continues from a saved state
 				p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
 			}
 		},

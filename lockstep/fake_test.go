@@ -488,46 +488,47 @@ type fakeReplica struct {
 	disks     []*fakeDisk
 	zeros     int64 // bytes of disks that came as zeros
 
-	mu         sync.Mutex
-	held       string // the newest machine state that was acknowledged
-	conn       net.Conn
-	w          *fakeWriter
-	last       raftstate.Epoch
-	sum        checkpoint.Digest
-	whole      bool
-	state      string
-	frames     []checkpoint.Frame
-	recv       []string
-	recvEpochs []raftstate.Epoch
-	flags      checkpoint.Flags
-	keep       bool // acknowledge nothing
-	keepWhole  bool // acknowledge no whole epoch
-	kept       []*checkpoint.Ack
-	mute       bool // no heartbeats
-	epochs     int
-	pages      int
-	fills      int
-	resumes    int
-	refuse     string
-	goodbye    string
-	higher     raftstate.Term
-	wanted     []uint32
-	wantedOf   raftstate.Epoch // they are to be copied as of that epoch, or a later one
-	compared   int             // pages, by their sums
-	differed   []uint32        // those of them that were something else
-	slowCopy   chan struct{}   // copies of pages wait for it
-	busy       chan struct{}   // an answer to a Hello waits for it; nil: none does
-	unreadable bool            // its disks
-	deaf       bool            // for questions about them
-	scrubbed   int             // bytes of them, by their sums
-	lost       []checkpoint.BlockRange
-	record     *fakeRecord // of its disks; nil: it reports none
-	answer     chan *checkpoint.DiskChanges
-	digested   int                   // chunks, by the record
-	named      []checkpoint.DiskBase // by the primary
-	partial    []checkpoint.PartialBase
-	gone       bool
-	links      map[string]*fakeLink // by address; none: all is well
+	mu          sync.Mutex
+	held        string // the newest machine state that was acknowledged
+	conn        net.Conn
+	w           *fakeWriter
+	last        raftstate.Epoch
+	sum         checkpoint.Digest
+	whole       bool
+	state       string
+	frames      []checkpoint.Frame
+	recv        []string
+	recvEpochs  []raftstate.Epoch
+	flags       checkpoint.Flags
+	keep        bool // acknowledge nothing
+	keepWhole   bool // acknowledge no whole epoch
+	kept        []*checkpoint.Ack
+	mute        bool // no heartbeats
+	epochs      int
+	pages       int
+	fills       int
+	resumes     int
+	refuse      string
+	goodbye     string
+	higher      raftstate.Term
+	wanted      []uint32
+	wantedOf    raftstate.Epoch // they are to be copied as of that epoch, or a later one
+	compared    int             // pages, by their sums
+	differed    []uint32        // those of them that were something else
+	slowCopy    chan struct{}   // copies of pages wait for it
+	busy        chan struct{}   // an answer to a Hello waits for it; nil: none does
+	unreadable  bool            // its disks
+	deaf        bool            // for questions about them
+	scrubbed    int             // bytes of them, by their sums
+	lost        []checkpoint.BlockRange
+	record      *fakeRecord // of its disks; nil: it reports none
+	answer      chan *checkpoint.DiskChanges
+	digested    int                   // chunks, by the record
+	named       []checkpoint.DiskBase // by the primary
+	partial     []checkpoint.PartialBase
+	gone        bool
+	keepsMemory bool                 // over a resync, as a real replica does; otherwise a sync must not rely on any page
+	links       map[string]*fakeLink // by address; none: all is well
 	// called takes calls in place of the replica, if it is not nil.
 	called func(context.Context, Route) (net.Conn, error)
 }
@@ -627,8 +628,9 @@ func (r *fakeReplica) serve(conn net.Conn) {
 		r.resumes++
 	} else {
 		r.fills++
-		r.whole = false
-		scribble(r.ram.Bytes())
+		if r.whole = false; !r.keepsMemory {
+			scribble(r.ram.Bytes())
+		}
 	}
 	r.conn, r.w = conn, w
 	refuse := r.refuse

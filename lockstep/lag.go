@@ -18,8 +18,8 @@ const (
 	// reset once the replica has kept up for maxLagBackoff.
 	minLagBackoff = 30 * time.Second
 	maxLagBackoff = 30 * time.Minute
-	// releaseBackoff is how long a replica that an operator has released is not dialed. By then another host has replaced
-	// it, or it is dialed again.
+	// releaseBackoff is how long a replica that an operator has released is not dialed. By then another process has
+	// replaced it, or it is dialed again.
 	releaseBackoff = 10 * time.Second
 )
 
@@ -36,6 +36,8 @@ type replicaLag struct {
 	why       string        // reason for the backoff
 	host      string        // host of the last replica
 
+	released raftstate.ProcessID // the replica that the backoff is for, if an operator released it
+
 	mirrorAfter time.Duration // the alternative to limit: the guest falls back to a mirror
 	mirrorUntil time.Duration // end of that fallback
 }
@@ -44,6 +46,13 @@ type replicaLag struct {
 func (s *replicaLag) setHost(host string) {
 	if host != "" && host != s.host {
 		s.host, s.until, s.mirrorUntil = host, 0, 0
+	}
+}
+
+// setProcess ends the backoff of a released replica once another process has replaced it.
+func (s *replicaLag) setProcess(p raftstate.ProcessID) {
+	if !s.released.IsZero() && !p.IsZero() && p != s.released {
+		s.released, s.until = raftstate.ProcessID{}, 0
 	}
 }
 
@@ -76,7 +85,9 @@ func (s *replicaLag) count(now time.Duration, waiting bool) time.Duration {
 }
 
 // drop starts a backoff during which the replica is not dialed.
-func (s *replicaLag) drop(now time.Duration) { s.until, s.why = s.nextBackoff(now), tooSlow }
+func (s *replicaLag) drop(now time.Duration) {
+	s.until, s.why, s.released = s.nextBackoff(now), tooSlow, raftstate.ProcessID{}
+}
 
 // nextBackoff advances the backoff and returns when to retry the replica.
 func (s *replicaLag) nextBackoff(now time.Duration) time.Duration {
@@ -152,5 +163,6 @@ func (e *Engine) Release() {
 		return
 	}
 	e.peer.lag.until, e.peer.lag.why = e.cfg.Now()+releaseBackoff, "the replica was released"
+	e.peer.lag.released = e.core.Entitled()
 	e.step(primaryfsm.Shed{Why: "another host is to have the replica"})
 }

@@ -129,3 +129,17 @@ func TestReplicaIsReleased(t *testing.T) {
 		b.close()
 	})
 }
+
+// The process that replaces a released replica, as in a renewal, does not wait out its backoff.
+func TestSuccessorOfAReleasedReplica(t *testing.T) {
+	old := raftstate.ProcessID{Host: "b", Incarnation: 1}
+	s := replicaLag{until: releaseBackoff, why: "released", released: old}
+	for _, p := range []raftstate.ProcessID{old, {}} {
+		if s.setProcess(p); s.backoffReason(0) == "" {
+			t.Errorf("%v ends the backoff", p)
+		}
+	}
+	if s.setProcess(raftstate.ProcessID{Host: "b", Incarnation: 2}); s.backoffReason(0) != "" {
+		t.Error("a new process waits")
+	}
+}

@@ -15,7 +15,7 @@ import (
 
 // memoryCopy pre-copies a mirrored guest's memory in rounds. Its pages travel in epochs that end without a pause. A
 // pause only reads the next page numbers from the dirty log, until so few are left that it copies them. The copy
-// survives for as long as the stream can be resumed.
+// survives a broken stream, and a resync of the disks after it.
 //
 // e.mu guards its fields.
 type memoryCopy struct {
@@ -89,6 +89,21 @@ func (c *memoryCopy) load(ep *epoch, hasOutput bool) {
 		c.batches.Output(ep.captured)
 	}
 }
+
+// requeue takes back the pages of epochs that will never be acknowledged.
+func (c *memoryCopy) requeue(epochs []*epoch) {
+	for _, ep := range epochs {
+		if ep.source == c.sync {
+			c.sent -= ep.copied.Bytes() / checkpoint.PageSize
+			c.sync.Requeue(ep.copied)
+		}
+	}
+	c.batches, c.harvestDue = precopy.Batches{}, false
+	c.sync.SetBatch(c.batches.Pages())
+}
+
+// hasDirtyPages reports whether an epoch has pages from the dirty log, which a memoryCopy can't take back.
+func (ep *epoch) hasDirtyPages() bool { return len(ep.Pages)+len(ep.Zero) > 0 || ep.Patches != nil }
 
 // acked is called after an acknowledged epoch has been removed from peer.unacked.
 func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {

@@ -59,8 +59,12 @@ var stagedPeer = ipc.Peer{ProcessID: processB, Address: "b:1", Patches: true, Mi
 
 // whileCopying runs a test from the point at which the guest is mirrored, and then compares the copies.
 func whileCopying(t *testing.T, pagesPerSecond int64, test func(*testing.T, *stagedBench)) {
+	whileCopyingWithDisks(t, pagesPerSecond, 0, test)
+}
+
+func whileCopyingWithDisks(t *testing.T, pagesPerSecond int64, diskBytes int, test func(*testing.T, *stagedBench)) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &stagedBench{bench: newBench(t, 0), noise: rand.NewChaCha8([32]byte{})}
+		b := &stagedBench{bench: newBench(t, diskBytes), noise: rand.NewChaCha8([32]byte{})}
 		b.rate.Store(pagesPerSecond)
 		cfg := b.e.cfg
 		cfg.DirtyBudget, cfg.Dial = 64, func(ctx context.Context, r Route) (net.Conn, error) {
@@ -167,6 +171,36 @@ func TestMemoryCopyResumes(t *testing.T) {
 		b.untilMode(ipc.ModeMirrored)
 		if b.untilMode("protected"); b.traffic()-before > 0.6 {
 			t.Errorf("%.1f times the memory was sent after an outage in which half was written", b.traffic()-before)
+		}
+	})
+}
+
+// More disk writes than a resume can hold cost a resync of the disks, but not the pages that were copied.
+func TestMemoryCopyOutlastsADiskResync(t *testing.T) {
+	whileCopyingWithDisks(t, 250, checkpoint.PageSize, func(t *testing.T, b *stagedBench) {
+		peer, synced := stagedPeer, b.traffic()
+		peer.Bulk = true
+		b.e.SetPeer(peer)
+		b.until("most has been sent", func() bool { return b.traffic() > synced+0.7 })
+		b.r.get(func() { b.r.gone, b.r.keepsMemory = true, true })
+		b.r.cut()
+		b.untilMode("solo")
+		b.dirty(testPages / 10)
+		block := make([]byte, checkpoint.PageSize)
+		_, _ = b.noise.Read(block)
+		for range 4*b.e.cfg.WriteBytes/len(block) + 1 {
+			b.m.writeDisk(0, 0, block)
+		}
+		before := b.traffic()
+		b.r.get(func() { b.r.gone = false })
+		b.untilMode("protected")
+		b.r.get(func() {
+			if b.r.fills != 2 {
+				t.Errorf("%d syncs", b.r.fills)
+			}
+		})
+		if sent := b.traffic() - before; sent > 0.6 {
+			t.Errorf("%.1f times the memory was sent after the cut", sent)
 		}
 	})
 }

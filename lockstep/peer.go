@@ -1,6 +1,7 @@
 package lockstep
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -39,12 +40,14 @@ type peer struct {
 	lanesFrom   time.Duration // no lanes are opened before this time
 	laneBackoff time.Duration // backoff after the latest lane failure
 
-	logging  bool            // dirty logging is on
-	unacked  inFlight        // captured epochs that the replica has not acknowledged
-	incoming incomingFrames  // received frames to forward to the replica
-	image    image           // what the replica's process holds
-	durable  raftstate.Epoch // latest epoch whose disk writes are durable on the replica
-	bases    bases           // the points from which both hosts track disk writes
+	logging  bool           // dirty logging is on
+	unacked  inFlight       // captured epochs that the replica has not acknowledged
+	incoming incomingFrames // received frames to forward to the replica
+	image    image          // what the replica's process holds
+	// keptFor is the replica whose disks need a resync, but which keeps the pages of the memory copy; zero if none.
+	keptFor raftstate.ProcessID
+	durable raftstate.Epoch // latest epoch whose disk writes are durable on the replica
+	bases   bases           // the points from which both hosts track disk writes
 
 	progress   progress
 	syncMethod string // human-readable summary of the last disk sync
@@ -89,6 +92,9 @@ func (t *peer) begin(a raftstate.Assignment, peerImage image, now time.Duration)
 		t.awaitingSince = now
 		t.dialer.Expect(a.Replica)
 	}
+	if a.Mirrored {
+		t.awaitingSince += handshakeTimeout // unlike at a switchover, there is no connection yet
+	}
 }
 
 // setPeer sets the intended replica and its address, and reports whether they changed.
@@ -97,9 +103,10 @@ func (t *peer) setPeer(p ipc.Peer) bool {
 		return false
 	}
 	t.lag.setHost(p.ProcessID.Host)
+	t.lag.setProcess(p.ProcessID)
 	t.reachability.setPeer(p.ProcessID)
 	entitled := t.e.core.Entitled()
-	if t.stream == nil && t.image.processID != p.ProcessID && entitled != t.image.processID {
+	if t.stream == nil && (t.image.processID != p.ProcessID && entitled != t.image.processID || !t.keptFor.IsZero() && t.keptFor != p.ProcessID) {
 		t.forgetImage()
 	}
 	// A stream to another process is useful only while that process may be entitled.
@@ -173,7 +180,7 @@ func (t *peer) captured(s *stream, ep *epoch, complete bool) {
 	}
 	s.sync.Notify()
 	if complete {
-		t.image = image{processID: s.processID, firstComplete: ep.Number}
+		t.image, t.keptFor = image{processID: s.processID, firstComplete: ep.Number}, raftstate.ProcessID{}
 		t.syncDone(s.sync)
 		s.sync.End()
 		s.sync = nil
@@ -186,7 +193,7 @@ func (t *peer) wrote(w *checkpoint.DiskWrite) {
 		t.e.diskWrites.copied += int(min(t.stream.sync.Mirrored(int(w.Disk), w.Offset, w.Len()), max(int64(len(w.Data)), zeroCost)))
 	}
 	if (t.stream == nil || !t.stream.up && t.e.core.Entitled().IsZero()) && t.e.diskWrites.bytes > 4*t.cfg.WriteBytes {
-		t.forgetImage() // too many writes to keep for a resume
+		t.forgetDisks(cmp.Or(t.keptFor, t.image.processID)) // too many writes to keep for a resume
 	}
 }
 

@@ -32,7 +32,7 @@ type progressSample struct {
 
 func (t *peer) sampleProgress(now time.Duration) progressSample {
 	s := progressSample{at: now, wire: t.e.stats.wireBytes}
-	if c := t.e.memory.copy; c != nil {
+	if c := t.e.memory.copy; c != nil && c.sync == t.progress.source {
 		s.done, s.left = uint64(c.sent)*checkpoint.PageSize, uint64(c.left())*checkpoint.PageSize
 		s.total = max(s.done+s.left, checkpoint.PageSize)
 		return s
@@ -46,7 +46,7 @@ func (t *peer) sampleProgress(now time.Duration) progressSample {
 func (t *peer) trackProgress(s *stream, now time.Duration) {
 	p := &t.progress
 	source := s.sync
-	if c := t.e.memory.copy; c != nil {
+	if c := t.e.memory.copy; c != nil && source == nil {
 		source = c.sync
 	}
 	if source != p.source {
@@ -75,7 +75,7 @@ func (t *peer) progressStatus(status *ipc.Status) {
 	last := t.sampleProgress(now)
 	sync := &ipc.Sync{Stage: ipc.StageDisks, To: s.processID.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnDelay}
 	status.Sync, status.SyncTotal, status.SyncDone = sync, last.total, last.total-last.left
-	if c := t.e.memory.copy; c != nil {
+	if c := t.e.memory.copy; c != nil && c.sync == p.source {
 		sync.Stage, sync.Round, sync.TakesTurn = ipc.StageMemory, c.rounds.Done+1, sync.TakesTurn && !c.rounds.Exhausted()
 		if c.throttles() {
 			sync.ThrottlePercent = int(math.Round(100 * c.rounds.Throttle))

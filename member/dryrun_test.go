@@ -127,7 +127,7 @@ func (d *dryRuns) guests(a *machine, dir string) {
 	d.once("/guests", "", `"name":"g","start":true,`+dryRunSpec)
 	a.sees("protected", protectedBy("a", "b"))
 	for route, body := range map[string]string{
-		"switchover": "", "protect": "", "renew": "", "reset": "", "reboot": "", "suspend": "", "resume": "", "screen": "", "export": "", "export-stop": "",
+		"switchover": "", "renew": "", "reset": "", "reboot": "", "suspend": "", "resume": "", "screen": "", "export": "", "export-stop": "",
 		"stop-drill": "", "backup-stop": "", "backup-run": "", "cancel": "", "discard-memory": `"confirm":"off"`, "dump": `"path":"/var/tmp/core"`,
 		"balloon": `"memory_bytes":1048576`, "agent": `"command":"ping"`, "console": `"text":"x"`, "drill": `"address":"10.0.0.2/24","probes":["tcp:80"]`,
 		"fault": `"fault":"process","process":{"kind":"kill"},"confirm":"off"`, "drill-plan": `"schedule":"never"`, "backup": `"directory":"relative"`,
@@ -137,6 +137,7 @@ func (d *dryRuns) guests(a *machine, dir string) {
 	} {
 		d.refuses(route, "off", body)
 	}
+	d.refuses("protect", "nobody", "")
 	for _, c := range []struct{ route, good, bad string }{
 		{"on-slow-replica", `"drop_replica_ms":5000`, `"drop_replica_ms":5`},
 		{"mode", `"mode":"lockstep"`, `"mode":"fast"`},

@@ -203,7 +203,7 @@ func TestForceIsReported(t *testing.T) {
 		t.Errorf("%+v %v", g, err)
 	}
 	g, err := w.client.Stop(ctx, "g", console.StopRequest{})
-	if err != nil || g.Mode != raftstate.Stopped || !strings.Contains(g.Forced, "it had not shut down 1s after") || g.Detail != g.Forced {
+	if err != nil || g.Mode != raftstate.Stopped || !strings.Contains(g.Forced, "it had not shut down 1s after") || !strings.HasPrefix(g.Detail, g.Forced) {
 		t.Errorf("%+v %v", g, err)
 	}
 	if _, err := w.client.Start(ctx, "g", console.StartRequest{}); err != nil {

@@ -57,21 +57,15 @@ func TestMaintenance(t *testing.T) {
 	}
 	a.start()
 	a.catchesUp()
-	g := w.finds("g", "reports why it is alone", func(g *console.Guest) bool {
-		return strings.Contains(g.Detail, "a is in maintenance") && len(g.Processes) > 0 // a busy host may not have reported its process
-	})
-	if g.State != "solo" || len(g.Processes) != 1 {
-		t.Errorf("%+v", g)
+	for _, name := range []string{"g", "other"} {
+		w.finds(name, "has its copy again", protectedBy("b", "a"))
 	}
-	if _, err := w.client.Maintain(ctx, "b", on); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "guest g: it runs on b without a replica") {
-		t.Errorf("maintenance of the host with the only copy: %v", err)
+	if _, err := w.client.Maintain(ctx, "b", on); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "a is in maintenance") {
+		t.Errorf("maintenance of the only host that may run guests: %v", err)
 	}
 
 	if _, err := b.client.Maintain(ctx, "a", console.MaintenanceRequest{Operator: "ada"}); err != nil {
 		t.Fatal(err)
-	}
-	for _, name := range []string{"g", "other"} {
-		w.finds(name, "has its copy again", protectedBy("b", "a"))
 	}
 	if _, err := w.client.Maintain(ctx, "a", console.MaintenanceRequest{}); !isCode(err, console.CodeRefused) {
 		t.Errorf("ended twice: %v", err)

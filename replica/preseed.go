@@ -7,19 +7,24 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/preseed"
 	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
-// servePreseed serves a pre-seeding connection, which copies the disks here while another host protects the guest. The
-// connection gives this process no role and does not touch the image.
+// servePreseed serves a pre-seeding connection, which copies the disks here while another host protects the guest, or
+// while it is stopped. The connection gives this process no role and does not touch the image.
 func (x *session) servePreseed(m *checkpoint.Preseed) error {
 	s, disks := x.s, x.s.cfg.Store
 	x.hello = &m.Hello
 	reason := x.diskMismatch()
+	var stoppedIn raftstate.Term
 	if reason == "" {
 		s.mu.Lock()
+		if a, _ := s.core.Assignment(); !a.Runs() {
+			stoppedIn = a.Term
+		}
 		reason = s.core.WhyNoPreseed(replicafsm.Opened{Host: x.host, Term: m.Term, Primary: m.Primary, Replica: m.Replica})
 		s.mu.Unlock()
 	}
@@ -40,7 +45,7 @@ func (x *session) servePreseed(m *checkpoint.Preseed) error {
 	if err := x.writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, ProcessID: s.cfg.Self}); err != nil {
 		return err
 	}
-	if err = preseed.Receive(disks, target, x.reader, x.writer, x.abort); errors.Is(err, store.ErrNoSpace) {
+	if err = preseed.Receive(disks, target, stoppedIn, x.reader, x.writer, x.abort); errors.Is(err, store.ErrNoSpace) {
 		s.preseedErr.Store(&err)
 	}
 	if err == io.EOF {

@@ -58,6 +58,7 @@ type Handler interface {
 	// control to the primary's side.
 	Activate(raftstate.Assignment, *Image) error
 	// BecomeReplica stops what remains of this process's primary role, and returns the image at the final epoch.
+	// At a mirrored start the image is only the disks.
 	BecomeReplica(raftstate.Assignment) (*Image, error)
 	// Suspended saves the guest's memory and state before End. A replica saves the image, and a primary saves its
 	// paused guest.
@@ -348,7 +349,7 @@ func (s *Side) perform(a replicafsm.Action) {
 				err = fmt.Errorf("the final epoch here is %d, the switchover names %d", image.Epoch, a.Base)
 			}
 			if err != nil {
-				s.Step(replicafsm.Failed{Err: "become the replica after a switchover: " + err.Error()})
+				s.Step(replicafsm.Failed{Err: "become the replica: " + err.Error()})
 				return
 			}
 			s.image = image

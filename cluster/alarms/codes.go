@@ -8,6 +8,7 @@ const (
 	GuestHalted       = "guest-halted"        // a guest has stopped without being told to
 	GuestUnknown      = "guest-unknown"       // the queried member cannot determine whether the guest runs
 	GuestNotProtected = "guest-not-protected" // the loss of its host would take the guest down
+	GuestOneCopy      = "guest-one-copy"      // a stopped guest has current disks on only one of its hosts
 	GuestSingleHost   = "guest-alone"         // likewise, because it was configured with one host
 
 	ReserveLow = "reserve-short" // losing one more host would leave no capacity for new copies
@@ -128,6 +129,7 @@ var kinds = map[string]kind{
 	GuestHalted:       {Critical, "a-guest-stopped"},
 	GuestUnknown:      {Critical, "a-guest-is-down"},
 	GuestNotProtected: {Critical, "a-guest-is-not-protected"},
+	GuestOneCopy:      {Warning, "a-stopped-guest-has-one-copy"},
 	GuestSingleHost:   {Warning, "a-guest-has-no-second-host"},
 
 	ReserveLow: {Warning, "no-further-host-could-be-lost"},

@@ -100,6 +100,10 @@ func (w *work) addTransitions(g *Guest, now time.Time) {
 		t := add(lane, what)
 		t.Detail, t.Percent = "copying its memory to "+g.Replica.Host, tasks.Percent(int64(c.Done), int64(c.Total))
 	}
+	if c := g.Health.DiskCopy; c != nil {
+		t := add(tasks.Copy, "protect")
+		t.Detail, t.Percent = "copying its disks to "+c.To.Host, tasks.Percent(c.Bytes, c.Of)
+	}
 	if n := len(g.Steps()); n > 0 {
 		add(tasks.Plug, "set-hardware").Detail = fmt.Sprintf("devices left to add or remove: %d", n)
 	}

@@ -362,7 +362,7 @@ func checkProposer(peer pki.Peer, c raftstate.Command) error {
 		return nil
 	}
 	switch c.Kind {
-	case raftstate.Disclaim:
+	case raftstate.Disclaim, raftstate.BeginCopy:
 		if c.Operator != "" {
 			return nil
 		}

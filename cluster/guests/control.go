@@ -207,14 +207,14 @@ func (c *Control) CheckProtect(ctx context.Context, name string) (raftstate.Assi
 	case !a.Runs() && a.Desired == raftstate.DesiredRunning:
 		err = fmt.Errorf("%w: the guest is not running yet, and gets its replica automatically once it is", errdefs.ErrRefused)
 	case !a.Runs():
-		err = fmt.Errorf("%w: the guest is %s; start it first", errdefs.ErrRefused, a.Mode)
+		err = c.p.checkCopy(ctx, a)
 	case a.Mode == raftstate.Solo:
 		err = c.p.Hosts.CheckReplica(ctx, a)
 	}
 	return a, err
 }
 
-// Protect requests a replica now. The daemons retry by themselves; this only skips their backoff.
+// Protect requests a replica now, or the second copy of a stopped guest's disks. The daemons retry by themselves; this only skips their backoff.
 func (c *Control) Protect(ctx context.Context, name, operator string) error {
 	a, err := c.CheckProtect(ctx, name)
 	if err != nil {
@@ -223,8 +223,13 @@ func (c *Control) Protect(ctx context.Context, name, operator string) error {
 	if err := c.p.Log.Record(ctx, operator, name, "protect", nil); err != nil {
 		return err
 	}
+	if a.Term == 0 {
+		if err := c.p.copyImages(ctx, a, operator); err != nil {
+			return err
+		}
+	}
 	for _, h := range a.Spec.Hosts {
-		if h != a.Primary.Host && c.p.reachable(h) {
+		if (h != a.Primary.Host || !a.Runs()) && c.p.reachable(h) {
 			_ = c.p.Dispatcher.Send(ctx, h, dispatch.Request{Kind: dispatch.Protect, Guest: name}) // a host that misses this retries by itself
 		}
 	}

@@ -146,7 +146,7 @@ func (s *Relocator) RunMoves(ctx context.Context) {
 			}
 		}
 		for _, p := range s.p.Supervisors.Processes() {
-			if _, status, _ := p.LastReport(); status.Ahead != nil {
+			if _, status, _ := p.LastReport(); status.Ahead != nil && status.Role == ipc.RolePrimary {
 				if _, moves := s.Moving(p.Guest); !moves {
 					p.SendKind(ipc.CommandPreseed)
 				}

@@ -27,11 +27,14 @@ func (c *Control) CheckReboot(ctx context.Context, a raftstate.Assignment) error
 	return nil
 }
 
-// Reboot requests a shutdown and a start. It does not wait for them.
-func (c *Control) Reboot(ctx context.Context, name, operator string) error {
+// Reboot requests a shutdown and a start. It does not wait for them. inTurn is StartOptions.InTurn.
+func (c *Control) Reboot(ctx context.Context, name, operator string, inTurn bool) error {
 	if err := c.p.Log.Record(ctx, operator, name, "reboot", nil); err != nil {
 		return err
 	}
-	_, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetDesired, Guest: name, Desired: raftstate.DesiredRunning, Reboot: true, Operator: operator})
+	v, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetDesired, Guest: name, Desired: raftstate.DesiredRunning, Reboot: true, Operator: operator})
+	if err == nil && !inTurn {
+		c.p.startNow(ctx, name, v.Index, false)
+	}
 	return err
 }

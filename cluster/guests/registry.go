@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"go.uber.org/zap"
+
 	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
 	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/pki"
@@ -124,6 +126,10 @@ func (r *Registry) Create(ctx context.Context, name string, spec raftstate.Spec,
 	}
 	if err == nil && start {
 		r.p.startNow(ctx, name, v.Index, false)
+	} else if err == nil {
+		if err := r.p.copyIfImported(ctx, v.Assignment, operator); err != nil { // the guest exists all the same
+			r.p.Logger.Warn("begin to copy a new guest's image", zap.String("guest", name), zap.Error(err))
+		}
 	}
 	return err
 }

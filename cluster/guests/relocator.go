@@ -1,7 +1,6 @@
 package guests
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -186,7 +185,7 @@ func (s *Relocator) CheckRenew(ctx context.Context, name string) (raftstate.Assi
 	case a.Desired != raftstate.DesiredRunning:
 		err = fmt.Errorf("%w: the guest is meant to stop", errdefs.ErrRefused)
 	default:
-		if why := cmp.Or(s.p.Quarantine.Ineligible(a, a.Replica.Host, eligibility.NewReplica), s.p.Hosts.Ineligible(ctx, a, a.Replica.Host)); why != "" {
+		if why := s.p.Hosts.IneligibleFor(ctx, a, a.Replica.Host, eligibility.OnlyReplica); why != "" {
 			err = fmt.Errorf("%w: it would have no replica afterwards: %s", errdefs.ErrRefused, why)
 		}
 	}

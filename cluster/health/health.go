@@ -163,6 +163,10 @@ type Health struct {
 	Crash *Reason
 	// Copy is set while a mirrored guest's memory is being copied.
 	Copy *MemoryCopy
+	// OneCopy is set while a guest that is meant to be stopped has current disks on only one of its hosts. DiskCopy is
+	// set while they are being copied.
+	OneCopy  *Reason
+	DiskCopy *ipc.Preseed
 
 	activity string // what is happening now, if there are no Reasons
 }
@@ -220,7 +224,7 @@ func (f *Facts) majority(without string) bool { return f.votes(without).HasQuoru
 
 // Evaluate returns the health of a guest.
 func Evaluate(f Facts) Health {
-	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Crash: f.crash(), Copy: f.memoryCopy()}
+	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Crash: f.crash(), Copy: f.memoryCopy(), OneCopy: f.oneCopy(), DiskCopy: f.diskCopy()}
 	switch h.State {
 	case Protected, Mirrored:
 		if h.Reasons = f.failoverBlockers(); len(h.Reasons) > 0 {
@@ -250,7 +254,9 @@ func Evaluate(f Facts) Health {
 	if len(h.Reasons) == 0 {
 		h.activity = f.activity(h.State)
 	}
-	h.Detail = f.detail(h)
+	if h.Detail = f.detail(h); h.OneCopy != nil && !f.Guest.Suspended.Active() { // that names the hosts already
+		h.Detail = strings.TrimPrefix(h.Detail+"; "+h.OneCopy.Text, "; ")
+	}
 	h.Against = f.against(h)
 	return h
 }

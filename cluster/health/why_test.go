@@ -88,7 +88,7 @@ func TestWhy(t *testing.T) {
 		{"it is kept for a dump", facts(withFacts("protected", joined), func(f *Facts) { f.Hosts["a"].Processes[0].Status.Kept = "panic" }), Protected, "the guest's kernel has panicked, paused for a dump", "", ""},
 		{"a command was rejected", facts(withFacts("protected", ipc.Fact{Kind: ipc.FactNotice, Text: "switchover: no"})), Protected, "switchover: no" + sinceNine, "", ""},
 		{"a kind of a later version", facts(withFacts("protected", ipc.Fact{Kind: "new", Text: "something new"})), Protected, "something new" + sinceNine, "", ""},
-		{"it was forced off on request", facts(assigned(stopped), assigned(unwanted), func(f *Facts) { f.Hosts["a"] = Host{Forced: "it did not shut down", Note: "x"} }), Stopped, "it did not shut down", "", ""},
+		{"it was forced off on request", facts(assigned(stopped), assigned(unwanted), func(f *Facts) { f.Hosts["a"] = Host{Forced: "it did not shut down", Note: "x"} }), Stopped, "it did not shut down; only a has its current disks; a: x", "", ""},
 
 		{"kept, and nothing else to report", facts(alone, func(f *Facts) {
 			s := f.Hosts["a"].Processes[0].Status

@@ -7,6 +7,10 @@ import "github.com/pollux-ha/pollux/cluster/raftstate"
 // supports the command can also receive such a copy.
 const CommandPreseed = "copy-ahead"
 
+// CapSecondCopy is in Hello.Capabilities if the process can start a guest mirrored, and takes a CommandPreseed for a
+// stopped guest whose copy has begun (raftstate.BeginCopy).
+const CapSecondCopy = "second-copy"
+
 // Preseed is the progress of a CommandPreseed.
 type Preseed struct {
 	To raftstate.ProcessID `json:"to"`
@@ -16,7 +20,7 @@ type Preseed struct {
 	Bytes int64 `json:"bytes"` // covered in this round, out of Of; includes holes
 	Of    int64 `json:"of"`
 	Sent  int64 `json:"sent_bytes"` // in all rounds
-	// Ready is true if more rounds would hardly shorten the time without protection.
+	// Ready is true if more rounds would hardly shorten the time without protection, or if a stopped guest is copied.
 	Ready bool   `json:"ready,omitempty"`
 	Error string `json:"error,omitempty"` // of the last attempt, until the next one makes progress
 	// Broke counts the attempts that failed after they began to copy, including those to earlier processes on that

@@ -105,7 +105,10 @@ type Status struct {
 	RecentBackups []BackupOutcome `json:"recent_backups,omitempty"`
 	Export        *Export         `json:"export,omitempty"` // the running export, or nil
 
-	// Ahead is the disk copy that a primary makes before its replica moves, or nil. AheadFull is the error if
+	// DisksUnchanged is true if the process has no role yet, and no other program can have written to its disks since
+	// they last equalled another copy.
+	DisksUnchanged bool `json:"disks_unchanged,omitempty"`
+	// Ahead is the disk copy that is made before a replica moves, or of a stopped guest, or nil. AheadFull is the error if
 	// this process had no space to receive such a copy.
 	Ahead     *Preseed `json:"ahead,omitempty"`
 	AheadFull string   `json:"ahead_full,omitempty"`

@@ -4,12 +4,12 @@
 // A host is in maintenance as long as the document store has a document for it, so the state survives restarts and all
 // members know it. These packages act on it:
 //
-//	quarantine  no replica is placed there, and no guest is switched over to it
+//	quarantine  a replica is placed there only if no other host can hold it, and no guest is switched over to it
 //	monitor     guests that run there are switched over to their replicas
 //	guests      replicas move away, if a guest has a third host
 //
-// Until it is switched off, the host keeps the replicas that no other host can hold. So guests are unprotected only
-// while it is off.
+// Whenever it is on, the host has the replicas that no other host can hold. So guests are unprotected only while it is
+// off.
 package maintenance
 
 import (

@@ -23,7 +23,7 @@ const (
 type interest struct {
 	guests []string
 	terms  []raftstate.Term // of the guests; a report from an earlier term is of little use
-	urgent bool             // one of them runs here without a replica
+	urgent bool             // one of them runs here without a replica, or waits for its mirror to start
 }
 
 func (i interest) equal(o interest) bool {
@@ -38,16 +38,17 @@ func interests(self string, guests iter.Seq[*raftstate.Assignment]) map[string]i
 	for a := range guests {
 		hosts := a.Spec.Hosts
 		switch {
-		case !a.Runs() && a.Desired != raftstate.DesiredRunning:
+		case !a.Runs() && a.Desired != raftstate.DesiredRunning && !a.HasOneCopy():
 			continue
 		case a.Mode == raftstate.Protected && !a.IsGone(a.Primary) && !a.IsGone(a.Replica):
 			if hosts = []string{a.Primary.Host, a.Replica.Host}; !slices.Contains(hosts, self) {
 				continue
 			}
 		}
+		urgent := a.Mode == raftstate.Solo && a.Primary.Host == self || a.WantsSecondDisk() && a.Desired == raftstate.DesiredRunning
 		for _, host := range hosts {
 			if i := all[host]; host != self {
-				all[host] = interest{append(i.guests, a.Guest), append(i.terms, a.Term), i.urgent || a.Mode == raftstate.Solo && a.Primary.Host == self}
+				all[host] = interest{append(i.guests, a.Guest), append(i.terms, a.Term), i.urgent || urgent}
 			}
 		}
 	}

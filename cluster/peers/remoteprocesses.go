@@ -56,6 +56,20 @@ func (t *RemoteProcesses) RemotePeer(a raftstate.Assignment, ineligible func(hos
 	return p
 }
 
+// NewProcess returns a process that a host has started for a stopped guest, and its status. It returns the zero values
+// if none is known.
+func (t *RemoteProcesses) NewProcess(a raftstate.Assignment, host string) (ipc.Peer, ipc.Status) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, o := range t.hosts[host].Processes {
+		old := o.ProcessID == a.Primary || o.ProcessID == a.CleanStop.Replica || a.Suspended.Writes(o.ProcessID)
+		if o.Guest == a.Guest && !old && o.Address != "" && o.Status != nil && o.Status.Role != ipc.RoleLoser && o.Status.Term >= a.Term-a.CopyTerms {
+			return ipc.Peer{ProcessID: o.ProcessID, Address: o.Address, ExtraAddresses: o.ExtraAddresses}, *o.Status
+		}
+	}
+	return ipc.Peer{}, ipc.Status{}
+}
+
 // choosePeer chooses among the processes that could be the replica. One that is already synchronizing is preferred. A
 // host that is silent or unreachable comes last, because its report may be stale. Ties go by the order of the guest's
 // hosts.
@@ -167,7 +181,14 @@ func (t *RemoteProcesses) update(followCtx context.Context, host string, i inter
 		}
 	}
 	t.mu.Unlock()
-	t.supervisors.WakeBusy(i.guests)
+	if t.supervisors.WakeBusy(i.guests); news == nil {
+		return
+	}
+	for _, p := range news.Processes {
+		if p.Status != nil && p.Status.Role == ipc.RoleWaiting && slices.Contains(i.guests, p.Guest) {
+			t.supervisors.Supervisor(p.Guest).Wake() // it may be idle, and the target of a copy
+		}
+	}
 }
 
 // forgetOthers forgets the processes of hosts that no longer share a guest with this one. It keeps their networks, for

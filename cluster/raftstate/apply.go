@@ -44,8 +44,10 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		a.Mirrored = a.Mirrored && a.Mode == Protected
 		a.applyPending()
 		a.endReboot(cmd.Kind, g.Assignment.Restarted)
-		if a.Term != g.Assignment.Term && cmd.Kind != Stop {
-			a.Halted = ""
+		if a.Term != g.Assignment.Term && cmd.Kind != BeginCopy {
+			if a.CopyTerms = 0; cmd.Kind != Stop {
+				a.Halted = ""
+			}
 		}
 		a.expireCleanStop(g.Assignment.Spec)
 		g.Assignment = a
@@ -76,7 +78,7 @@ func checkDuplicate(m outcome, cmd Command, a *Assignment) string {
 		return fmt.Sprintf("the ID %s belongs to another command (%s by %v)", cmd.ID, m.Kind, m.By)
 	case m.Refused != "":
 		return m.Refused
-	case cmd.Kind == SetDesired && cmd.Desired != a.Desired, cmd.Kind != SetDesired && m.Term != a.Term,
+	case cmd.Kind == SetDesired && cmd.Desired != a.Desired, cmd.Kind != SetDesired && !a.InTerm(m.Term),
 		cmd.Kind.IsSetting() && !settings[cmd.Kind].inEffect(a, cmd):
 		return fmt.Sprintf("it was applied at index %d and has been superseded since (term %d)", m.Index, a.Term)
 	}
@@ -89,7 +91,9 @@ func applyToGuest(a *Assignment, cmd Command, floor Term) (refused string) {
 	if cmd.Kind == SetDesired && cmd.Term == 0 {
 		return setDesired(a, cmd)
 	}
-	if cmd.Term != a.Term {
+	// An operator's command does not fail because a copy has begun in the background.
+	operators := cmd.Kind.IsSetting() || cmd.Kind == SetDesired || cmd.Kind == RestoreDisks
+	if cmd.Term != a.Term && !(operators && a.InTerm(cmd.Term)) {
 		return fmt.Sprintf("it names term %d, the guest is at term %d (%s, primary %v)", cmd.Term, a.Term, a.Mode, a.Primary)
 	}
 	if s, ok := settings[cmd.Kind]; ok {
@@ -103,6 +107,8 @@ func applyToGuest(a *Assignment, cmd Command, floor Term) (refused string) {
 		return setDesired(a, cmd)
 	case DiskSynced:
 		return diskSynced(a, cmd)
+	case BeginCopy:
+		return beginCopy(a, cmd, floor)
 	case DiskChanged:
 		return diskChanged(a, cmd)
 	case SetClock:

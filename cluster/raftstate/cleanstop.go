@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// CleanStop records that a protected guest stopped after its replica had acknowledged the final epoch.
+// CleanStop records that a protected guest stopped after its replica had acknowledged the final epoch, or that a
+// stopped guest's disks are being copied (BeginCopy). In the second case Replica names only a host.
 //
 // An acknowledgement only proves that the epoch is in the replica's memory. The replica then flushes its disks and
 // writes a marker of Term, and its host commits DiskSynced. From then on either host may start the guest.
 type CleanStop struct {
-	Term    Term      `json:"term"` // the term of the Stop; 0 if there was no clean stop
+	Term    Term      `json:"term"` // the term of the Stop or BeginCopy; 0 if there was none
 	Replica ProcessID `json:"replica"`
 	Epoch   Epoch     `json:"epoch"` // the final epoch
 	Synced  bool      `json:"synced,omitempty"`
@@ -58,6 +59,9 @@ func diskSynced(a *Assignment, cmd Command) string {
 		return fmt.Sprintf("%v was not the replica at a clean stop in term %d", cmd.By, cmd.MarkerTerm)
 	}
 	a.CleanStop.Synced = true
+	if a.CopyTerms > 0 { // the source was marked first, so its loss shows from now on even if the guest never ran
+		a.CurrentDisk.Term = a.Term
+	}
 	return ""
 }
 

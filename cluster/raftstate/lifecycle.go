@@ -77,7 +77,7 @@ func (s *State) delete(cmd Command, index uint64) Verdict {
 	refuse := func(format string, args ...any) Verdict {
 		return Verdict{Reason: fmt.Sprintf(format, args...), Assignment: a.Clone(), Index: index}
 	}
-	if cmd.Term != 0 && cmd.Term != a.Term {
+	if cmd.Term != 0 && !a.InTerm(cmd.Term) {
 		return refuse("it names term %d, the guest is at term %d", cmd.Term, a.Term)
 	}
 	// If every process that could stop the guest has exited, it is enough that the desired state is stopped.
@@ -138,6 +138,8 @@ func start(a *Assignment, cmd Command, floor Term) string {
 		return fmt.Sprintf("the primary %v may still run the guest; its host, or an operator for it, must say first that it is gone", a.Primary)
 	case a.Mode == Protected && !a.IsGone(a.Replica) && !withoutMirror:
 		return fmt.Sprintf("the replica %v may still hold the guest's memory and is to take over; its host, or an operator for it, must say first that it is gone", a.Replica)
+	case checkMirror(a, cmd) != "":
+		return checkMirror(a, cmd)
 	case a.Suspended.Active() || cmd.Resume:
 		return resume(a, cmd)
 	}
@@ -161,6 +163,7 @@ func start(a *Assignment, cmd Command, floor Term) string {
 	}
 	a.Mode, a.Replica = Solo, ProcessID{}
 	a.Base, a.BaseTerm = 0, 0
+	installMirror(a, cmd.Mirror)
 	return ""
 }
 
@@ -225,7 +228,7 @@ func stop(a *Assignment, cmd Command) string {
 		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)
 	}
 	if cmd.Suspend {
-		a.Suspended = suspension(a)
+		a.Suspended, a.CleanStop = suspension(a), cleanStop(a, cmd.SuspendEpoch)
 	} else {
 		a.CleanStop = cleanStop(a, cmd.FinalEpoch)
 	}

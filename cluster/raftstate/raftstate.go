@@ -92,8 +92,10 @@ type Assignment struct {
 	Restored Restored `json:"restored,omitzero" level:"3"`
 	// Suspended records which hosts have a suspended guest's saved memory, or why it was lost.
 	Suspended Suspension `json:"suspended,omitzero"`
-	// CleanStop tracks the replica's disks after a protected guest has shut down.
+	// CleanStop tracks the second copy of a stopped guest's disks.
 	CleanStop CleanStop `json:"clean_stop,omitzero" level:"4"`
+	// CopyTerms counts the terms that BeginCopy has started since any other command started one.
+	CopyTerms Term `json:"copy_terms,omitempty" level:"6"`
 	// Halted is why the guest stopped without an operator's request. The next term clears it, as does a request to
 	// start or stop.
 	Halted Halt `json:"halted,omitempty" level:"4"`
@@ -369,6 +371,8 @@ func (k Kind) Level() int {
 		return 3
 	case DiskSynced, DiskChanged, DropMemory, ProtectMemory:
 		return 4
+	case BeginCopy:
+		return SecondCopyLevel
 	}
 	return max(1, settings[k].level)
 }
@@ -403,6 +407,10 @@ type Command struct {
 	RestartDelayMS uint32 `json:"restart_delay_ms,omitempty" level:"5"`
 	// WithoutMirror, with Start, is true if the mirror has had enough time to take over. See CanStartWithoutMirror.
 	WithoutMirror bool `json:"without_mirror,omitempty" level:"5"`
+	// Mirror, with Start, is a new process on the host with equal disks. The guest then starts mirrored.
+	Mirror ProcessID `json:"mirror,omitzero" level:"6"`
+	// SuspendEpoch is FinalEpoch for a Stop with Suspend.
+	SuspendEpoch Epoch `json:"suspend_epoch,omitempty" level:"6"`
 	// Planned, with Surrender, is true if the guest was shut down to restart on its mirror. Its host has not failed.
 	Planned bool `json:"planned,omitempty" level:"5"`
 	// Cause classifies Reason.

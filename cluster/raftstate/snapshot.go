@@ -156,6 +156,9 @@ func (a Assignment) Check() error {
 	if c := a.CleanStop; c != (CleanStop{}) && (a.Mode != Stopped || c.Term != a.Term || !slices.Contains(a.Spec.Hosts, c.Replica.Host)) {
 		return fmt.Errorf("%s at term %d on %v, yet with a clean stop of term %d on %v", a.Mode, a.Term, a.Spec.Hosts, c.Term, c.Replica)
 	}
+	if a.CopyTerms > a.Term || a.CopyTerms != 0 && a.Mode != Stopped {
+		return fmt.Errorf("%s at term %d, yet with %d terms of copies", a.Mode, a.Term, a.CopyTerms)
+	}
 	return a.checkSuspension()
 }
 

@@ -167,6 +167,7 @@ func resume(a *Assignment, cmd Command) string {
 	}
 	installPrimary(a, cmd.By)
 	a.Mode, a.BaseTerm = Solo, s.Term
+	installMirror(a, cmd.Mirror)
 	return ""
 }
 

@@ -18,7 +18,7 @@ func (p *app) guestRebootCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("reboot", "Shut down a guest and start it again", `Shuts the guest down like "pollux guest stop", by force after its stop timeout, and starts it with its pending hardware
-changes. The guest is unprotected until its replica is synchronized. The reboot continues if this command is interrupted
+changes. It starts mirrored, and is protected once its memory is copied. The reboot continues if this command is interrupted
 or the guest fails over. "pollux guest stop" cancels the start.`, &o, true,
 		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
 			return p.client().Reboot(ctx, name, console.RebootRequest{Operator: operator(), Wait: o.waitOption(), DryRun: o.dryRun})

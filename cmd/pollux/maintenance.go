@@ -27,8 +27,8 @@ func (p *app) maintenanceOnCommand() *cobra.Command {
 		Short: "Enter maintenance mode and evacuate a host",
 		Long: `Drains the host before a reboot, shutdown, power-off or repair. Its guests are switched over to their replicas and stay
 away, even across restarts, until "pollux host maintenance off". The command returns when no guest runs there. Replicas
-that another host can hold are moved afterwards: keep the host on until then. The other replicas stay until it is
-powered off.
+that another host can hold are moved afterwards: keep the host on until then. It holds the other replicas whenever
+it is on.
 
 Exit code 9 means that the host has the last good disk copy of a guest that should run, or is needed for quorum. Exit
 code 6 means that some guests did not leave within --wait (5 minutes by default); they leave as soon as they can.
@@ -99,13 +99,12 @@ func (p *app) maintenanceOffCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "off HOST",
 		Short: "Exit maintenance mode",
-		Long: `The host receives replicas of its guests again; "pollux status" shows when they are protected. Evacuated guests stay
-where they are. Move one back with "pollux guest switchover".`,
-		Args: cobra.ExactArgs(1),
+		Long:  `The host may run guests again. Evacuated guests stay where they are. Move one back with "pollux guest switchover".`,
+		Args:  cobra.ExactArgs(1),
 		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			m, err := p.client().Maintain(ctx, args[0], console.MaintenanceRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, m, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%s%s is no longer in maintenance; its replicas will be synchronized\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], m.Host)
+				fmt.Fprintf(w, "%s%s is no longer in maintenance\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], m.Host)
 			})
 		}),
 	}

@@ -154,7 +154,7 @@ func (c *Core) decision() (raftstate.Command, bool) {
 			return raftstate.Command{}, false // the guest's remaining output must leave first
 		}
 		stop := raftstate.Command{Kind: raftstate.Stop, Reason: c.powerOff, Cause: c.powerCause, Suspend: c.suspend}
-		if protected && !c.suspend { // protected output is gated, so the final epoch is acknowledged
+		if protected { // protected output is gated, so the final epoch is acknowledged
 			stop.FinalEpoch = c.final
 		}
 		return stop, true

@@ -7,8 +7,8 @@ type Event interface{ event() }
 
 type (
 	// Begin makes this process the primary. Assignment comes from the local Raft log and names this process. Last is
-	// the epoch that its memory holds: the one it was promoted from, the final epoch of a switchover, or 0 after a cold
-	// start. Marker is the term of a disk marker that this process has already made durable, or 0.
+	// the epoch that its memory holds: the one it was promoted from, the final epoch of a switchover, the assignment's Base
+	// after a mirrored start, or 0 after any other. Marker is the term of a disk marker that this process has already made durable, or 0.
 	Begin struct {
 		Assignment raftstate.Assignment
 		Last       raftstate.Epoch

@@ -78,7 +78,7 @@ type streamState int
 
 const (
 	streamDown    streamState = iota
-	streamPending             // after a switchover, until the peer has been reached
+	streamPending             // after a switchover or a mirrored start, until the peer has been reached
 	streamUp
 )
 
@@ -145,8 +145,11 @@ func (c *Core) begin(b Begin) {
 	c.captured, c.acked = b.Last, b.Last
 	c.marker = b.Marker
 	if c.a.Mode == raftstate.Protected {
-		// The peer holds the final epoch and is waiting for this process to connect.
+		// The peer holds the final epoch, or equal disks, and is waiting for this process to connect.
 		c.stream = stream{state: streamPending, processID: c.a.Replica, synced: true}
+	}
+	if c.a.Mirrored {
+		c.mirror.lastWithoutMemory = b.Last + 1
 	}
 }
 

@@ -15,10 +15,11 @@
 //
 // Invariants:
 //
-//   - The copy is marked inconsistent before its first byte is written, and this package never changes that.
+//   - The copy is marked inconsistent before its first byte is written. It stays so while the guest runs.
 //   - The new base is sent only after every chunk has been found equal, sent, or proved unchanged, and its
 //     change set starts before any chunk is read. A chunk that was read while the guest wrote to it is
 //     therefore in the change set.
 //
-// Nothing else relies on this package for correctness: a sync treats the copy like any other.
+// A sync treats the copy of a running guest like any other. The disks of a stopped guest are copied to its second host
+// in the same way, in a single round, after which they are current.
 package preseed

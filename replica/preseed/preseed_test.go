@@ -15,6 +15,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
@@ -109,7 +110,10 @@ type copying struct {
 	end func() error
 }
 
-func connect(a, c *host) *copying {
+func connect(a, c *host) *copying { return connectIn(a, c, 0) }
+
+// connectIn is connect for a guest that is stopped in a term, unless that is 0.
+func connectIn(a, c *host, stoppedIn raftstate.Term) *copying {
 	a.t.Helper()
 	near, far := net.Pipe()
 	ended := make(chan error, 1)
@@ -125,7 +129,7 @@ func connect(a, c *host) *copying {
 			err = w.Write(&checkpoint.Welcome{})
 		}
 		if err == nil {
-			err = Receive(c.Store, to, r, w, func() { far.Close() })
+			err = Receive(c.Store, to, stoppedIn, r, w, func() { far.Close() })
 		}
 		ended <- err
 	}()

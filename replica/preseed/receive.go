@@ -4,13 +4,15 @@ import (
 	"fmt"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/internal/cpuyield"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
 // Receive runs the third host's side of the protocol, after its Welcome. It returns the error that made the connection
-// unusable. closeConn must close the connection.
-func Receive(s *store.Store, target *store.Preseed, r *checkpoint.Reader, w *checkpoint.Writer, closeConn func()) error {
+// unusable. closeConn must close the connection. If the guest is stopped, stoppedIn is its term, and the first round
+// completes the copy. Otherwise it is 0.
+func Receive(s *store.Store, target *store.Preseed, stoppedIn raftstate.Term, r *checkpoint.Reader, w *checkpoint.Writer, closeConn func()) error {
 	yield, end := cpuyield.Begin()
 	defer end()
 	for {
@@ -42,7 +44,10 @@ func Receive(s *store.Store, target *store.Preseed, r *checkpoint.Reader, w *che
 		if err := <-digestErr; err != nil {
 			return err
 		}
-		if err := target.TakeBase(base); err != nil {
+		if err = target.TakeBase(base); err == nil && stoppedIn != 0 {
+			err = target.Complete(stoppedIn)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
@@ -27,6 +28,8 @@ type Sender struct {
 	sizes    []uint64
 	base     checkpoint.BaseID // base of the other host's record
 	progress func(processed, sent int64) error
+
+	stopped bool // the guest is, so no replica can repair a damaged block
 
 	chunk []byte
 	run   checkpoint.DiskData // adjacent differing chunks that have not been sent yet
@@ -100,6 +103,18 @@ func (x *Sender) Round() (left int64, err error) {
 	return left, nil
 }
 
+// CopyStopped makes the other host's disks equal to those of a guest that is stopped in a term.
+func (x *Sender) CopyStopped(term raftstate.Term) error {
+	x.stopped = true
+	if err := x.s.BeginStoppedCopy(term); err != nil {
+		return err
+	}
+	if _, err := x.Round(); err != nil {
+		return err
+	}
+	return x.s.EndStoppedCopy(x.base)
+}
+
 // compareDisk processes the other host's digests of a disk. They must cover every region written on this host.
 func (x *Sender) compareDisk(disk uint8, d *store.Disk, written *checkpoint.DiskChanges) error {
 	const chunk = store.ChunkBytes
@@ -163,6 +178,8 @@ func (x *Sender) compare(disk uint8, d *store.Disk, at int64, remote *checkpoint
 	switch {
 	case remote == nil && zero, remote != nil && xxh3.Hash128(b).Bytes() == *remote:
 		return nil
+	case x.stopped && x.s.MayBeDamaged(int(disk), at, int64(len(b))):
+		return fmt.Errorf("disk %d is damaged at byte %d, and the other copy may be good: start the guest, which repairs it from there", disk, at)
 	case d.ReadOnly:
 		return fmt.Errorf("disk %d is read-only, and differs on the new host from byte %d on: put the same image on both hosts", disk, at)
 	}

@@ -81,7 +81,7 @@ func (c *Core) appliedPrimary() []Action {
 		return c.begin()
 	}
 	if !c.img.touched {
-		if c.a.Mode != raftstate.Solo {
+		if c.a.Mode != raftstate.Solo && !c.a.StartsMirrored() {
 			return c.end(EndFailed, fmt.Sprintf("term %d gives it a protected guest of which it holds nothing", c.a.Term))
 		}
 		return c.begin()
@@ -89,7 +89,7 @@ func (c *Core) appliedPrimary() []Action {
 	// After Promote, Surrender or Switchover, this process must hold the state that the entry names. An earlier stream
 	// loss or rejected proposal does not matter, because the image is still there.
 	switch {
-	case c.a.BaseTerm == 0:
+	case c.a.BaseTerm == 0 || c.a.StartsMirrored():
 		// Start boots from the disks, in a process with blank memory. An image from before it is stale.
 		return c.end(EndDiscarded, fmt.Sprintf("term %d starts the guest from its disks, this process holds an image", c.a.Term))
 	case !c.img.complete:
@@ -138,15 +138,22 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		c.begun, c.firstContact = false, true
 		return []Action{BecomeReplica{Assignment: c.a, Base: c.a.Base}, Arm{FirstContact: true}}
 	}
+	var out []Action
+	if c.a.StartsMirrored() && !c.img.touched {
+		// The disks are the image, and equal those from which the primary starts.
+		c.state, c.firstContact, raised = Replica, true, false
+		c.img = image{touched: true, from: c.a.Primary, since: c.a.BaseTerm, acked: c.a.Base, complete: true, noMemory: true}
+		out = []Action{BecomeReplica{Assignment: c.a, Base: c.a.Base}, Arm{FirstContact: true}}
+	}
 	if c.state == Replica && c.firstContact && (c.a.Mirrored || c.suspicion != "") && c.a.IsGone(c.a.Primary) {
 		c.firstContact = false
 		if c.suspicion != "" {
 			return c.suspect(c.cause, c.suspicion)
 		}
-		return c.suspect(raftstate.CauseNoStream, "the primary has exited")
+		return append(out, c.suspect(raftstate.CauseNoStream, "the primary has exited")...)
 	}
 	if !raised {
-		return nil
+		return out
 	}
 	if reason := c.whyNotEntitled(); reason != "" {
 		return []Action{Note{Kind: "replica-not-entitled", Text: reason}}
@@ -154,7 +161,7 @@ func (c *Core) appliedReplica(raised bool) []Action {
 	was := c.state
 	c.state = Replica
 	if c.in.welcomed {
-		out := []Action{Arm{}}
+		out = []Action{Arm{}}
 		if was == Syncing || was == Waiting {
 			out = append(out, Note{Kind: "replica-entitled", Text: fmt.Sprintf("term %d, base %d", c.a.Term, c.a.Base)})
 		}

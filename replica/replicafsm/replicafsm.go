@@ -29,6 +29,7 @@ type image struct {
 	noMemory bool                // qualifies complete: only the disks are
 	final    bool                // that epoch is the final one of a switchover in the current term
 	lost     bool                // some pages are unreadable, and the primary has not resent them yet
+	wasLost  bool                // lost, before the current sync began; its primary may rely on the other pages
 	run      run                 // the run from epoch acked; zero if none
 }
 

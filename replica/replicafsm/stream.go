@@ -56,7 +56,7 @@ func (c *Core) opened(e Opened) []Action {
 	}
 	out = c.dropStream("replaced by a newer stream of the same primary")
 	c.state = Waiting
-	c.img = image{touched: true, from: e.Primary, since: e.Term}
+	c.img = image{touched: true, from: e.Primary, since: e.Term, wasLost: c.img.lost || c.img.wasLost}
 	c.in = stream{conn: e.Conn, term: e.Term}
 	return append(out, Disarm{}, Prepare{Conn: e.Conn})
 }
@@ -80,7 +80,7 @@ func (c *Core) welcome() []Action {
 	if c.state == Waiting {
 		c.state = Syncing
 	}
-	return []Action{Welcome{Conn: c.in.conn, Last: c.img.acked, Lost: c.img.lost}, Arm{}}
+	return []Action{Welcome{Conn: c.in.conn, Last: c.img.acked, Lost: c.img.lost || c.img.wasLost}, Arm{}}
 }
 
 // staged decides whether to commit, defer or drop a fully received and verified epoch.
@@ -122,7 +122,7 @@ func (c *Core) staged(e Staged) []Action {
 func (c *Core) commit(e Staged) []Action {
 	// A final epoch of an older term, delivered by a resumed stream, is no longer final.
 	c.img.acked, c.img.complete, c.img.final = e.Epoch, !e.Syncing, e.Final && e.Term == c.a.Term
-	c.img.lost, c.img.noMemory = e.Lost, e.NoMemory
+	c.img.lost, c.img.wasLost, c.img.noMemory = e.Lost, false, e.NoMemory
 	run := c.beginRun(e)
 	if e.Lost {
 		return []Action{CommitUnacked{Conn: e.Conn, Epoch: e.Epoch}}

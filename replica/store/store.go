@@ -106,6 +106,10 @@ type Store struct {
 	claimed atomic.Bool             // a replica or a primary has used the disks, so no preseed may write
 	preseed atomic.Pointer[Preseed] // the newest one
 
+	unchanged atomic.Bool                 // see Unchanged
+	copied    atomic.Bool                 // they are the source of a stopped guest's copy
+	modified  atomic.Pointer[[]time.Time] // of the files, for checkUnmodified
+
 	copying   atomic.Bool               // a backup is in progress
 	promoting atomic.Pointer[time.Time] // since when a failover has waited for the disks
 	term      atomic.Uint64             // of the last Commit
@@ -132,6 +136,8 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := s.undoShifted(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	s.unchanged.Store(!s.Base().IsZero())
+	s.modified.Store(new(s.modificationTimes()))
 	return s, nil
 }
 
@@ -365,6 +371,7 @@ func (s *Store) BeginResync(term raftstate.Term) error {
 // overwrite gives up the disks' content. It runs on the worker.
 func (s *Store) overwrite(term raftstate.Term) error {
 	s.resyncs.Add(1)
+	s.unchanged.Store(false)
 	id, err := s.w.previous.begin()
 	if err != nil {
 		return err

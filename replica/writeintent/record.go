@@ -510,3 +510,15 @@ func (r *Record) Close(last LastWrite) error {
 	}
 	return r.writeStamp(last, true)
 }
+
+// Invalidate gives up the base, because the disks were written without Mark.
+func (r *Record) Invalidate(why string) error {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer r.updateHot()
+	r.next, r.nextMarked, r.uncertain = checkpoint.BaseID{}, nil, true
+	return r.invalidate(why)
+}

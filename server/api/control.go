@@ -38,7 +38,7 @@ var RebootGuest = declare(Declaration{
 	Audit: logged("reboot", "rebooted", "{guest}", 0),
 }, func(c *call, q *console.RebootRequest, _ *console.Guest) (action, error) {
 	return func() (cancelled error) {
-		err := c.await(c.Control.Reboot(c.ctx, c.name, q.Operator), c.Register.StopTime(c.before)+stopWaitMargin+startWait, func(a raftstate.Assignment) bool {
+		err := c.await(c.Control.Reboot(c.ctx, c.name, q.Operator, inTurn(c.ctx)), c.Register.StopTime(c.before)+stopWaitMargin+startWait, func(a raftstate.Assignment) bool {
 			if a.Desired != raftstate.DesiredRunning {
 				cancelled = console.Errorf(console.CodeRefused, "the reboot was cancelled: the guest was stopped or suspended meanwhile")
 			}
@@ -89,13 +89,14 @@ var ProtectGuest = declare(Declaration{
 }, func(c *call, q *console.ProtectRequest, g *console.Guest) (action, error) {
 	_, err := c.Control.CheckProtect(c.ctx, c.name)
 	return func() error {
+		stopped := c.before.Mode == raftstate.Stopped
 		err := c.await(c.Control.Protect(c.ctx, c.name, q.Operator), protectWait, func(a raftstate.Assignment) bool {
-			return a.Mode == raftstate.Protected && len(a.Gone) == 0 && !a.Degraded() || a.Mode == raftstate.Stopped
+			return a.Mode == raftstate.Protected && len(a.Gone) == 0 && !a.Degraded() || a.Mode == raftstate.Stopped && !(stopped && a.HasOneCopy())
 		})
 		if err == nil {
 			err = c.describe(g)
 		}
-		if err == nil && wantsWait(q.Wait) && (g.Assignment.Mode != raftstate.Protected || g.State == health.Unprotected || health.IsOutage(g.State)) {
+		if err == nil && wantsWait(q.Wait) && !(stopped && !g.Assignment.Runs()) && (g.Assignment.Mode != raftstate.Protected || g.State == health.Unprotected || health.IsOutage(g.State)) {
 			return console.Errorf(console.CodeUnprotected, "the guest is %s: %s", g.State, g.Detail)
 		}
 		return err

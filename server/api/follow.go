@@ -85,6 +85,8 @@ func (g goal) reached(before, a raftstate.Assignment, elapsed time.Duration, sta
 		g == goalRebooted && wanted && rebooted(before, a),
 		g == goalRenewed && renewed(before, a):
 		return true, nil
+	case g == goalProtected && !before.Runs() && !a.Runs():
+		return !a.HasOneCopy(), nil
 	case g == goalRebooted && a.Runs() && !a.Reboot && !newPrimary:
 		return false, operations.ErrSuperseded
 	case g == goalSuspended && (newPrimary || !a.Runs() && !a.Suspended.Active()):

@@ -53,6 +53,7 @@ func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 			all = append(all, a)
 		}
 		all = append(all, crashed(g)...)
+		all = append(all, oneCopy(g)...)
 		all = append(all, singleHost(&g.Assignment)...)
 		all = append(all, degraded(g)...)
 		all = append(all, halted(&g.Assignment)...)

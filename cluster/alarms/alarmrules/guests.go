@@ -54,6 +54,15 @@ func crashed(g *clusterview.Guest) []alarms.Alarm {
 	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestCrashed, Guest: g.Guest}, fmt.Sprintf("guest %s is down: %s", g.Guest, r.Text), r.Remedy).WithFirstSeen(r.Since.Time).WithSeparator("; ")}
 }
 
+// oneCopy is the alarm for a stopped guest that could not start without one of its hosts.
+func oneCopy(g *clusterview.Guest) []alarms.Alarm {
+	r := g.Health.OneCopy
+	if r == nil {
+		return nil
+	}
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestOneCopy, Guest: g.Guest}, fmt.Sprintf("guest %s has one copy: %s", g.Guest, r.Text), r.Remedy).WithSeparator("; ")}
+}
+
 // halted raises an alarm for a guest that has stopped unexpectedly and stays off.
 func halted(a *raftstate.Assignment) []alarms.Alarm {
 	if a.Halted == "" || a.Desired == raftstate.DesiredRunning || a.IsTrial() {

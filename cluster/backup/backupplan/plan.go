@@ -198,7 +198,7 @@ func Read(a *raftstate.Assignment, plan, record docstore.Document) State {
 		s.blocked = s.Plan.Host + " has no complete disk copy of the guest"
 	}
 	if last := s.Planned; last != nil && s.Plan != nil && !s.NewSeries {
-		s.unchanged = !a.Runs() && last.Stopped && last.Term == a.Term && filepath.Dir(last.Directory) == s.Plan.Directory
+		s.unchanged = !a.Runs() && last.Stopped && a.InTerm(last.Term) && filepath.Dir(last.Directory) == s.Plan.Directory
 	}
 	return s
 }

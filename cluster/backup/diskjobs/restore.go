@@ -92,7 +92,7 @@ func (d *Manager) target(o Request) (a raftstate.Assignment, c raftstate.Command
 		a, c.Kind, c.Spec = raftstate.Assignment{Guest: o.Guest, Spec: *o.Spec}, raftstate.Create, o.Spec
 	case !exists || a.Created != o.Created:
 		return a, c, errors.New("the guest was deleted meanwhile")
-	case a.Term != o.Term || a.Desired != raftstate.DesiredStopped:
+	case !a.InTerm(o.Term) || a.Desired != raftstate.DesiredStopped:
 		return a, c, errors.New("the guest was started or restored meanwhile")
 	case o.discards():
 		if err := d.deps.Catalog.CheckDiscard(o.Guest); err != nil {
@@ -169,7 +169,7 @@ func (d *Manager) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdi
 		return raftstate.Verdict{}, consensus.ErrNoQuorum
 	}
 	before, _ := d.deps.Node.Guest(guest)
-	joins := before.Term == s.Command.Term && !slices.Contains(before.Spec.Hosts, self)
+	joins := before.InTerm(s.Command.Term) && !slices.Contains(before.Spec.Hosts, self)
 	if joins {
 		if err := setHosts(before, append(slices.Clone(before.Spec.Hosts), self)); err != nil {
 			return raftstate.Verdict{}, err

@@ -16,6 +16,9 @@ type quietQuery struct{ answer chan<- bool }
 func (h *Host) Hold(ctx context.Context, guest, why string) (release func(), err error) {
 	for {
 		if _, taken := h.held.LoadOrStore(guest, why); !taken {
+			if k := h.lookup(guest); k != nil {
+				k.Wake() // a background copy makes way
+			}
 			break
 		}
 		if !throttle.Sleep(ctx, reconcileInterval) {

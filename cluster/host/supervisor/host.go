@@ -33,6 +33,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/sensors"
 	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/pki"
@@ -84,6 +85,8 @@ type Outlook struct {
 	Unfit string
 	// Peer is the replica's process for a guest that runs here, or zero if there is none.
 	Peer ipc.Peer
+	// Pair is zero unless the guest is stopped.
+	Pair reconcile.Pair
 }
 
 // Host manages all guests of one host. It has a Supervisor for each guest that involves the host.
@@ -98,7 +101,8 @@ type Host struct {
 	mu          sync.Mutex
 	supervisors map[string]*Supervisor
 
-	queue queue
+	queue     queue
+	copyTurns copyTurns
 
 	busy sync.Map // the supervisors with live processes, which may be few among thousands
 

@@ -22,6 +22,15 @@ func classifyStop(c raftstate.Command, requested bool, level int) raftstate.Comm
 	return c
 }
 
+// classifySuspend completes a process's Stop with Suspend, in which older members ignore FinalEpoch.
+func classifySuspend(c raftstate.Command, level int) raftstate.Command {
+	if level >= raftstate.SecondCopyLevel {
+		c.SuspendEpoch = c.FinalEpoch
+	}
+	c.FinalEpoch = 0
+	return c
+}
+
 // restartDelay returns why an automatic restart has to wait, or "".
 func restartDelay(a raftstate.Assignment, sinceBoot time.Duration) string {
 	if a.Halted == "" || sinceBoot >= minRestartInterval {

@@ -79,6 +79,9 @@ func (k *Supervisor) forwardProposal(p *process.Process, c raftstate.Command) {
 		c.Desired = k.afterStop(c.By)
 		level, _ := k.host.node.Load().Level()
 		c = classifyStop(c, c.Desired != "" || p.AskedToShutDown(maxUpdateTime), level)
+	} else if c.Kind == raftstate.Stop {
+		level, _ := k.host.node.Load().Level()
+		c = classifySuspend(c, level)
 	}
 	ok := k.host.Tasks.Go(func() {
 		begun := time.Now()
@@ -115,7 +118,7 @@ func authorizeProposal(p *process.Process, c raftstate.Command) string {
 		return fmt.Sprintf("%v is not itself", c.By)
 	case c.ID == "":
 		return "the proposal has no ID"
-	case c.Operator != "" || c.AcceptLoss != "" || c.NoMarker || c.Planned || c.Halt != "":
+	case c.Operator != "" || c.AcceptLoss != "" || c.NoMarker || c.Planned || c.Halt != "" || c.SuspendEpoch != 0:
 		return "it is not authorized to propose that"
 	}
 	switch c.Kind {

@@ -53,7 +53,7 @@ func (q *queue) recheck(guests []string) {
 // waiting is a guest that may start as soon as others are up.
 type waiting struct {
 	created uint64
-	term    raftstate.Term
+	term    raftstate.Term // of its last primary, so that a reboot can skip the wait in advance
 	since   time.Time
 	logged  bool // the timeout has expired and was logged
 }
@@ -97,8 +97,8 @@ func (q *queue) remainingWait(a raftstate.Assignment, missing bool, now time.Tim
 		return 0, false
 	}
 	w, ok := q.waiting[a.Guest]
-	if !ok || w.created != a.Created || w.term != a.Term {
-		w = waiting{created: a.Created, term: a.Term, since: now}
+	if !ok || w.created != a.Created || w.term != a.PrimaryTerm {
+		w = waiting{created: a.Created, term: a.PrimaryTerm, since: now}
 	}
 	left = StartTimeout - now.Sub(w.since)
 	over = left <= 0 && !w.logged
@@ -112,7 +112,7 @@ func (k *Supervisor) StartNow() {
 	if a, ok := k.host.guest(k.Guest); ok && len(a.Spec.StartAfter) > 0 {
 		q := &k.host.queue
 		q.mu.Lock()
-		q.setWaiting(a.Guest, waiting{created: a.Created, term: a.Term, since: time.Now().Add(-StartTimeout), logged: true})
+		q.setWaiting(a.Guest, waiting{created: a.Created, term: a.PrimaryTerm, since: time.Now().Add(-StartTimeout), logged: true})
 		q.mu.Unlock()
 	}
 	k.Wake()

@@ -15,9 +15,10 @@ import (
 )
 
 // spawn prepares this host for a guest and starts a process.
-func (h *Host) spawn(a raftstate.Assignment, preseed bool, resumes raftstate.Term, events func(any)) (*process.Process, error) {
+func (h *Host) spawn(a raftstate.Assignment, boots, preseed bool, resumes raftstate.Term, events func(any)) (*process.Process, error) {
 	ctx := h.Tasks.Context()
-	if a.Runs() && a.Primary.Host != h.Config.Name {
+	copiedHere := a.HasOneCopy() && a.CurrentDisk.Host != h.Config.Name && !boots
+	if a.Runs() && a.Primary.Host != h.Config.Name || copiedHere {
 		if err := disks.SetAsideImages(ctx, h.Config, a, h.events, h.Log); err != nil {
 			return nil, err
 		}

@@ -87,6 +87,7 @@ type Supervisor struct {
 	exited         exited
 	saved          savedMemory
 	hotplug        hotplugState
+	copy           backgroundCopy
 	hostShutdown   bool                 // the guest is being stopped because this host shuts down
 	askingAgent    atomic.Bool          // a shutdown request to the guest agent is in flight
 	last           raftstate.Assignment // as of the last pass
@@ -101,6 +102,9 @@ type processState struct {
 	model    string    // the guest's CPU model when the process was started
 	began    time.Time // when this daemon started it; zero if an earlier one did
 	unwanted time.Time // since when it should exit; zero while it is wanted
+
+	readyAt  time.Time      // since when it could start the guest
+	copyTerm raftstate.Term // in which it was asked to copy the stopped guest's disks
 }
 
 // Events for a supervisor's loop.
@@ -153,6 +157,7 @@ func (k *Supervisor) Wake() {
 func (k *Supervisor) run(ctx context.Context) {
 	defer close(k.done)
 	defer k.releaseWatchdog()
+	defer k.host.copyTurns.set(k.Guest, false)
 	t := time.NewTicker(reconcileInterval)
 	defer t.Stop()
 	for {
@@ -176,6 +181,8 @@ func (k *Supervisor) run(ctx context.Context) {
 // interval returns the time until the next pass if nothing wakes the supervisor earlier.
 func (k *Supervisor) interval() time.Duration {
 	switch {
+	case k.idle && k.copy.wanted:
+		return copyInterval
 	case k.idle:
 		return idleInterval
 	case k.protected && k.host.Watchdog == nil: // the watchdog needs frequent passes
@@ -243,7 +250,7 @@ func (k *Supervisor) handleEvent(ctx context.Context, e any) {
 	case hostShutdownEvent:
 		k.hostShutdown = true
 	case retryEvent:
-		k.starts = retries{}
+		k.starts, k.copy.due, k.copy.hurry = retries{}, time.Time{}, true
 	}
 }
 
@@ -377,7 +384,7 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 	v := reconcile.View{
 		Host: k.host.Config.Name, Guest: a, Exists: exists, StartRequest: k.startRequest, Chosen: outlook.Chosen, Unfit: outlook.Unfit,
 		ShuttingDown: k.host.shuttingDown.Load(), DropReplicas: k.host.dropReplicas.Load(), Resumes: outlook.Resumes, Preseed: outlook.Preseed, Booter: outlook.Booter,
-		MirrorOverdue: k.mirrorOverdue(a),
+		MirrorOverdue: k.mirrorOverdue(a), Pair: outlook.Pair,
 	}
 	k.recordUnfit(v.Unfit, a)
 	procs := k.Processes()
@@ -395,6 +402,8 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 	}
 	v.Image = k.image(a) // after listing the processes: one that has exited has written its image by now
 	v.Image.Unknown = v.Image.Unknown || filesHeld
+	v.Held = filesHeld
+	v.CopyTurn = k.copyTurn(v, procs)
 	p := reconcile.Decide(v)
 	if p.Boots() {
 		v.WaitReason = cmp.Or(k.host.BootHold(a), restartDelay(a, time.Since(k.booted)))
@@ -425,6 +434,8 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 		k.SetNote(p.Blocked)
 	case p.Spawn:
 		k.spawn(ctx, a, p.Cold, v.Preseed, p.Resumes)
+	case !p.Copy.IsZero():
+		k.sendCopy(a, p.Copy, v.Pair.Remote)
 	case p.Start != nil:
 		k.start(ctx, *p.Start, v.Disk)
 	}
@@ -444,18 +455,20 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 // processView returns what Decide needs to know about a process.
 func (k *Supervisor) processView(p *process.Process, a raftstate.Assignment, preseed bool) reconcile.Process {
 	o, suits := k.stateOf(p.ProcessID), p.MatchesSpec(a.Spec)
-	_, s, _ := p.LastReport()
+	_, s, reported := p.LastReport()
+	loaded := s.Memory != nil && s.Memory.Read
 	return reconcile.Process{
-		Resumes: p.Resumes, Loaded: s.Memory != nil && s.Memory.Read,
-		ProcessID: p.ProcessID, Ready: p.Ready(), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
-		AddressChanged: k.addressChanged(p), Outdated: (a.Mode == raftstate.Solo || preseed) && (!suits || k.outdated(p)),
+		Resumes: p.Resumes, Loaded: loaded,
+		Pairs: p.Supports(ipc.CapSecondCopy), Unchanged: s.DisksUnchanged, Copy: o.copyState(a, s), Waited: o.waited(p.Ready() && (p.Resumes == 0 || loaded)),
+		ProcessID: p.ProcessID, Ready: p.Ready() && (reported || a.Runs()), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
+		AddressChanged: k.addressChanged(p), Outdated: (a.Mode != raftstate.Protected || preseed) && (!suits || k.outdated(p)),
 	}
 }
 
 // outdated reports whether an upgrade has replaced the binary of a process that is not being synchronized.
 func (k *Supervisor) outdated(p *process.Process) bool {
 	_, s, _ := p.LastReport()
-	return s.Mode != modeSyncing && k.host.Outdated(p)
+	return s.Mode != modeSyncing && s.Ahead == nil && k.host.Outdated(p)
 }
 
 // modeSyncing is the Status.Mode of a replica's process while it receives memory and disks.
@@ -501,11 +514,14 @@ func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 	}
 	if a.Desired == raftstate.DesiredStopped {
 		k.startRequest = nil // the request is withdrawn, whether or not it was carried out
-		if a.Mode == raftstate.Stopped {
+		if a.Mode == raftstate.Stopped && (k.last.Desired != a.Desired || k.last.Mode != a.Mode) {
 			k.starts = retries{} // the cause may be fixed by the next start
 		}
 	}
-	if a.Term != k.last.Term && k.last.Guest != "" {
+	if a.Desired != k.last.Desired && a.Mode == raftstate.Stopped {
+		k.starts = retries{} // a failed copy does not delay a start
+	}
+	if a.Term != k.last.Term && k.last.Guest != "" && (a.Runs() || !a.InTerm(k.last.Term)) {
 		if k.startRequest != nil && a.RanAfter(k.last.Term) {
 			k.startRequest = nil // it was carried out, or the guest has run without it; the loss that it accepts applied only to the earlier state
 		}
@@ -555,7 +571,7 @@ func (k *Supervisor) spawn(ctx context.Context, a raftstate.Assignment, cold, pr
 	}
 	k.spawning = true
 	k.host.Tasks.Go(func() {
-		p, err := k.host.spawn(a, preseed, resumes, k.handleProcessEvent)
+		p, err := k.host.spawn(a, cold || resumes != 0, preseed, resumes, k.handleProcessEvent)
 		k.post(spawnResult{p, cold, a.Spec.CPU.Model, err})
 	})
 }

@@ -89,7 +89,7 @@ func (l *Library) BootHold(a raftstate.Assignment) string {
 		if err != nil {
 			continue
 		}
-		if present, _, failure := l.has(i); !present && (failure == "" || a.Term == 0) {
+		if present, _, failure := l.has(i); !present && (failure == "" || a.NeverRan()) {
 			if _, err := l.Path(name); err != nil {
 				return "waiting for its ISO image: " + err.Error()
 			}

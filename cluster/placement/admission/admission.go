@@ -61,6 +61,11 @@ func (h *Hosts) reachable(host string) bool {
 
 // Ineligible returns why a host can't hold a copy of a guest now, or "" if no reason is known.
 func (h *Hosts) Ineligible(ctx context.Context, a raftstate.Assignment, host string) string {
+	return h.IneligibleFor(ctx, a, host, eligibility.NewReplica)
+}
+
+// IneligibleFor is Ineligible for eligibility.NewReplica or OnlyReplica.
+func (h *Hosts) IneligibleFor(ctx context.Context, a raftstate.Assignment, host string, purpose eligibility.Purpose) string {
 	m, ok := h.deps.Node.Member(host)
 	switch {
 	case !ok:
@@ -68,7 +73,7 @@ func (h *Hosts) Ineligible(ctx context.Context, a raftstate.Assignment, host str
 	case m.Role != pki.RoleHost:
 		return host + " is a witness and runs no guests"
 	}
-	if why := h.deps.Quarantine.Ineligible(a, host, eligibility.NewReplica); why != "" {
+	if why := h.deps.Quarantine.Ineligible(a, host, purpose); why != "" {
 		return why
 	}
 	there, err := h.queryCapacity(ctx, host, a)
@@ -105,15 +110,19 @@ func (h *Hosts) Ineligible(ctx context.Context, a raftstate.Assignment, host str
 	return ""
 }
 
-// CheckReplica returns an error, with advice, if none of a running guest's hosts can hold its replica now.
+// CheckReplica returns an error, with advice, if none of a guest's other hosts can hold its second copy now.
 func (h *Hosts) CheckReplica(ctx context.Context, a raftstate.Assignment) error {
+	at := a.CurrentDisk.Host
+	if a.Runs() {
+		at = a.Primary.Host
+	}
 	var why []string
 	cpu := false
 	for _, host := range a.Spec.Hosts {
-		if host == a.Primary.Host {
+		if host == at {
 			continue
 		}
-		reason := h.Ineligible(ctx, a, host)
+		reason := h.IneligibleFor(ctx, a, host, eligibility.OnlyReplica)
 		if reason == "" {
 			return nil
 		}
@@ -121,13 +130,13 @@ func (h *Hosts) CheckReplica(ctx context.Context, a raftstate.Assignment) error 
 		why = append(why, reason)
 	}
 	if len(why) == 0 {
-		why = append(why, fmt.Sprintf("the guest has only one host, %s", a.Primary.Host))
+		why = append(why, fmt.Sprintf("the guest has only one host, %s", at))
 	}
 	text := strings.Join(why, "; ")
 	if cpu {
 		text += fmt.Sprintf(". To change the guest's CPU, stop it and run `pollux guest cpu %s`", textfmt.Shell(a.Guest))
 	}
-	return fmt.Errorf("%w: %s. %s", errdefs.ErrRefused, text, h.advise(a, a.Primary.Host))
+	return fmt.Errorf("%w: %s. %s", errdefs.ErrRefused, text, h.advise(a, at))
 }
 
 // advise explains how to give a guest a copy on a new host, in addition to the host that stays.

@@ -120,6 +120,12 @@ func (h *Hosts) StartAtImage(ctx context.Context, guest string, created uint64, 
 	}
 }
 
+// HasImage reports whether a guest in term 0 has an image on the host where it would start.
+func (h *Hosts) HasImage(ctx context.Context, a raftstate.Assignment) (bool, error) {
+	there, err := h.images(ctx, a.CurrentDisk.Host, imageRequest{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
+	return there.Has, err
+}
+
 // moveToFront returns hosts with host first.
 func moveToFront(host string, hosts []string) []string {
 	return append([]string{host}, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })...)
@@ -166,7 +172,7 @@ func (h *Hosts) CheckBootFiles(ctx context.Context, guest string, s raftstate.Sp
 // After the first boot the guest has its own copy, and any of its hosts can start it.
 func (h *Hosts) CheckFirmware(ctx context.Context, a raftstate.Assignment) error {
 	host := a.CurrentDisk.Host
-	if a.Spec.Firmware == "" || a.Term > 0 || !h.reachable(host) {
+	if a.Spec.Firmware == "" || !a.NeverRan() || !h.reachable(host) {
 		return nil
 	}
 	there, err := h.images(ctx, host, imageRequest{Guest: a.Guest, Spec: a.Spec, Created: a.Created})

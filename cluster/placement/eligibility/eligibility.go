@@ -28,6 +28,8 @@ const (
 	// LastResort moves a guest there because its own host is being switched off, so that the guest would otherwise be
 	// down.
 	LastResort
+	// OnlyReplica gives the host a copy of a guest that would otherwise have only one.
+	OnlyReplica
 
 	purposes
 )
@@ -61,15 +63,15 @@ const (
 // would be if the other host lost power. A guest that would be moved back at once is not moved. A guest that can safely
 // stay is not put at risk.
 var table = [obstacles][purposes]answer{
-	//          NewReplica Switchover Evacuation Departure LastResort
-	unfit:         {no, no, no, no, no},
-	fenced:        {no, no, no, no, no},
-	unresponsive:  {no, no, no, no, no},
-	shuttingDown:  {no, no, no, no, no},
-	failing:       {no, no, better, yes, yes},
-	flapping:      {no, yes, no, yes, yes},
-	inMaintenance: {no, no, no, no, yes},
-	cutOff:        {yes, no, better, no, yes},
+	//          NewReplica Switchover Evacuation Departure LastResort OnlyReplica
+	unfit:         {no, no, no, no, no, no},
+	fenced:        {no, no, no, no, no, no},
+	unresponsive:  {no, no, no, no, no, no},
+	shuttingDown:  {no, no, no, no, no, no},
+	failing:       {no, no, better, yes, yes, no},
+	flapping:      {no, yes, no, yes, yes, no},
+	inMaintenance: {no, no, no, no, yes, yes},
+	cutOff:        {yes, no, better, no, yes, yes},
 }
 
 // Candidate holds what is known about a host as the location of one guest. Unknown facts never make it ineligible.

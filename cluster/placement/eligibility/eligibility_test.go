@@ -82,7 +82,7 @@ var titles = map[obstacle]string{
 // The manual has the table as it is in the code.
 func TestManualHasTheTable(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("| State of the target host | New replica | Manual switchover | Evacuation after a fault | Maintenance or daemon stop | Host shutdown |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| State of the target host | New replica | Manual switchover | Evacuation after a fault | Maintenance or daemon stop | Host shutdown | Replica that no other host can take |\n|---|---|---|---|---|---|---|\n")
 	for o := range obstacles {
 		fmt.Fprintf(&b, "| %s |", titles[o])
 		for purpose := range purposes {

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
@@ -42,6 +43,12 @@ type View struct {
 	// MirrorOverdue is true if the primary's exit has been in the log for raftstate.MirrorPrecedence, and all members
 	// support a start without the mirror.
 	MirrorOverdue bool
+	// Pair is zero unless the guest is stopped.
+	Pair Pair
+	// CopyTurn is true if this host may copy the guest's disks in the background now.
+	CopyTurn bool
+	// Held is true if another operation has the guest's files on this host, or is waiting for them.
+	Held bool
 }
 
 // Process is a data-plane process on this host.
@@ -57,6 +64,11 @@ type Process struct {
 	// Resumes is the term of the suspension for which it was started, or 0. Loaded is true once it has read the image.
 	Resumes raftstate.Term
 	Loaded  bool
+	// Pairs is true if it has ipc.CapSecondCopy, and Unchanged is its ipc.Status.DisksUnchanged.
+	Pairs, Unchanged bool
+	Copy             CopyState
+	// Waited is how long it has been ready to start the guest.
+	Waited time.Duration
 }
 
 // Disk is the state of the host's copy of the guest's disks, according to their disk markers.
@@ -97,8 +109,8 @@ type StartRequest struct {
 
 // Steps is what a host should do about a guest now. Anything not mentioned is left as it is.
 type Steps struct {
-	// Propose lists the commands that only this host can propose: Disclaim, Stop, Saved, ImageLost, DiskSynced and
-	// DiskChanged. Nothing else is done until the assignment reflects them.
+	// Propose lists the commands that only this host can propose: Disclaim, Stop, Saved, ImageLost, DiskSynced,
+	// DiskChanged and BeginCopy. Nothing else is done until the assignment reflects them.
 	Propose []raftstate.Command
 	// Spawn requests a new process.
 	Spawn bool
@@ -108,6 +120,8 @@ type Steps struct {
 	Resumes raftstate.Term
 	// Start is the cold start to propose for a ready process, or nil.
 	Start *raftstate.Command
+	// Copy is the process that should send the stopped guest's disks to Pair.Remote, or zero.
+	Copy raftstate.ProcessID
 	// Abandon lists unwanted processes. They are told to exit, and killed if they don't in time.
 	Abandon []raftstate.ProcessID
 	// Stray lists processes that act as a primary, or as one that has lost its guest, although the assignment gives the
@@ -155,6 +169,12 @@ func Decide(v View) Steps {
 	}
 	allGone := a.Runs() && a.IsGone(a.Primary) && (a.Mode == raftstate.Solo || a.IsGone(a.Replica))
 	switch {
+	case v.targeted():
+		v.keepOne(&p)
+	case v.CopyTurn && v.SourcesCopy():
+		if o, ready := v.keepOne(&p); ready {
+			v.copyDisks(&p, o)
+		}
 	case a.Suspended.Active():
 		v.suspended(&p)
 	case a.Mode == raftstate.Stopped || allGone:
@@ -261,6 +281,7 @@ func (v View) idle(p *Steps, allGone bool) {
 		if v.StartRequest != nil {
 			p.Start.AcceptLoss, p.Start.Operator = v.StartRequest.Loss, v.StartRequest.Operator
 		}
+		v.addMirror(p, v.Processes[i])
 	}
 }
 

@@ -43,6 +43,7 @@ func (v View) suspended(p *Steps) {
 			p.Abandon = append(p.Abandon, o.ProcessID)
 		case o.Ready && o.Loaded:
 			p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: o.ProcessID, Resume: true}
+			v.addMirror(p, o)
 		}
 	}
 	if wanted && v.Resumes && p.Blocked == "" && len(v.Processes) == 0 {

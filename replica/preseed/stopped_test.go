@@ -1,0 +1,67 @@
+package preseed
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/store"
+)
+
+const stoppedSize = 20 * chunk
+
+func (h *host) isMarked(state diskstate.State) bool {
+	m, err := diskstate.Read(h.cfg.Disks[0].Path)
+	return err == nil && m.State == state && (state != diskstate.Current || m.Term == 3)
+}
+
+// writeOutside is another program that writes to the disk file.
+func (h *host) writeOutside() {
+	f, err := os.OpenFile(h.cfg.Disks[0].Path, os.O_WRONLY, 0)
+	h.must(err)
+	_, err = f.WriteAt([]byte("outside"), 0)
+	h.must(errors.Join(err, f.Close(), os.Chtimes(f.Name(), time.Time{}, time.Now().Add(time.Second))))
+}
+
+func copyStopped(a, b *host, between func() error) error {
+	x := connectIn(a, b, 3)
+	defer x.end()
+	x.between = between
+	return x.CopyStopped(3)
+}
+
+func TestCopyOfAStoppedGuest(t *testing.T) {
+	a, b := newHost(t, stoppedSize), newHost(t, stoppedSize)
+	a.write(0, 0, bytes.Repeat([]byte("data"), 3*chunk))
+	a.restart()
+	broken := errors.New("the link is down")
+	if err := copyStopped(a, b, func() error { return broken }); !errors.Is(err, broken) || !b.isMarked(diskstate.Inconsistent) || b.Unchanged() {
+		t.Fatalf("an interrupted copy counts: %v", err)
+	}
+	a.must(copyStopped(a, b, nil))
+	a.restart()
+	b.restart()
+	equal(a, b)
+	if n := trusted(a, b); n != stoppedSize || !a.isMarked(diskstate.Current) || !b.isMarked(diskstate.Current) || !a.Unchanged() || !b.Unchanged() {
+		t.Errorf("%d bytes are trusted; unchanged: %t, %t", n, a.Unchanged(), b.Unchanged())
+	}
+}
+
+// No record covers a write from outside, whenever it comes.
+func TestWriteFromOutsideToAStoppedGuest(t *testing.T) {
+	a, b := newHost(t, stoppedSize), newHost(t, stoppedSize)
+	a.write(0, 0, bytes.Repeat([]byte("data"), 3*chunk))
+	a.restart()
+	if err := copyStopped(a, b, func() error { a.writeOutside(); return nil }); !errors.Is(err, store.ErrModified) || trusted(a, b) != 0 {
+		t.Fatalf("during the copy: %v", err)
+	}
+	a.must(copyStopped(a, b, nil))
+	equal(a, b)
+	a.writeOutside()
+	if a.restart(); a.Unchanged() || trusted(a, b) != 0 {
+		t.Error("a write between the copy and the exit of its process is not noticed")
+	}
+}
