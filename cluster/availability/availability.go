@@ -27,6 +27,10 @@ type Coverage struct {
 	UptimePercent *float64 `json:"uptime_percent,omitempty"`
 	// MaintenanceSeconds is the part of UnprotectedSeconds in which one of the guest's hosts was in maintenance.
 	MaintenanceSeconds int64 `json:"maintenance_seconds,omitempty"`
+	// OneCopyPlannedSeconds and OneCopyUnplannedSeconds are the parts of UnprotectedSeconds in which the guest had no
+	// replica: because of maintenance and the resync after it, and for any other reason.
+	OneCopyPlannedSeconds   int64 `json:"one_copy_planned_seconds,omitempty"`
+	OneCopyUnplannedSeconds int64 `json:"one_copy_unplanned_seconds,omitempty"`
 	// DisputedSeconds is the part of UnprotectedSeconds and DownSeconds in which other members that could observe the
 	// guest saw a better state.
 	DisputedSeconds int64     `json:"disputed_seconds,omitempty"`

@@ -28,6 +28,7 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 	causes := map[key]*Cause{}
 	times := map[string]float64{}
 	exact := map[key]float64{}
+	oneCopy := map[bool]float64{} // by whether it was planned
 	for _, s := range stretches {
 		c.Starting = s.isStart()
 		times[s.State] += s.seconds()
@@ -39,6 +40,9 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 		}
 		if s.State != Unprotected && s.State != Down {
 			continue
+		}
+		if s.State == Unprotected && s.Replica == "" {
+			oneCopy[s.Code == Maintenance] += s.seconds()
 		}
 		if len(s.Dissenters) > 0 {
 			k := fmt.Sprint(s.State, s.Observers, s.Dissenters)
@@ -76,6 +80,7 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 	c.ProtectedSeconds, c.UnprotectedSeconds = roundSeconds(times[Protected]), roundSeconds(times[Unprotected])
 	c.MirroredSeconds = roundSeconds(times[Mirrored])
 	c.DownSeconds, c.UnknownSeconds = roundSeconds(times[Down]), roundSeconds(times[Unknown])
+	c.OneCopyPlannedSeconds, c.OneCopyUnplannedSeconds = roundSeconds(oneCopy[true]), roundSeconds(oneCopy[false])
 	c.UptimePercent = c.Uptime()
 	return c
 }

@@ -22,6 +22,7 @@ func TestSum(t *testing.T) {
 	})
 	want := Coverage{
 		Guest: "g", Month: "2026-12", Since: at(0), Until: at(130), ProtectedSeconds: 6000, UnprotectedSeconds: 840, DownSeconds: 300, UnknownSeconds: 120, UptimePercent: new(95.798),
+		OneCopyUnplannedSeconds: 840,
 		Causes: []Cause{
 			{Code: "host-silent", Host: "b", Text: "b is silent again", Seconds: 780}, {Code: "host-silent", Host: "b", Text: "nobody runs it", Down: true, Seconds: 300},
 			{Code: Syncing, Text: "filled", Seconds: 60},

@@ -168,9 +168,10 @@ func (l Observation) backdated(before Observation) Observation {
 	return l
 }
 
-// WithMaintenance sets the cause to maintenance if the guest is unprotected because a host is in maintenance.
+// WithMaintenance sets the cause to maintenance if the guest is unprotected because a host is in maintenance. Such
+// a host holds replicas whenever it is on, so a reason that it reports against one is a fault.
 func (l Observation) WithMaintenance(a raftstate.Assignment, maintained func(host string) bool) Observation {
-	if l.State != Unprotected || l.Code == Syncing {
+	if l.State != Unprotected || l.Code == Syncing || l.Code == health.NoCopy {
 		return l
 	}
 	for _, host := range a.Spec.Hosts {

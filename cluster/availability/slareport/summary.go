@@ -15,6 +15,8 @@ func (r *Report) Summary() string {
 	down := 0
 	for _, c := range r.Guests {
 		total.ProtectedSeconds += observedSeconds(c) - c.DownSeconds
+		total.OneCopyPlannedSeconds += c.OneCopyPlannedSeconds
+		total.OneCopyUnplannedSeconds += c.OneCopyUnplannedSeconds
 		if total.DownSeconds += c.DownSeconds; c.DownSeconds > 0 {
 			down++
 		}
@@ -32,7 +34,11 @@ func (r *Report) Summary() string {
 	case len(r.Incidents) == 0:
 		incidents = "no incidents"
 	}
-	return fmt.Sprintf("Uptime %s in %s: %s, %s", Uptime(total), r.Month.Format("January 2006"), downtime, incidents)
+	text := fmt.Sprintf("Uptime %s in %s: %s, %s", Uptime(total), r.Month.Format("January 2006"), downtime, incidents)
+	if planned, unplanned := total.OneCopyPlannedSeconds, total.OneCopyUnplannedSeconds; planned+unplanned > 0 {
+		text += fmt.Sprintf("; time with one copy: %s planned, %s unplanned", Time(planned), Time(unplanned))
+	}
+	return text
 }
 
 // Uptime formats the percentage of the observed time in which a guest ran.
