@@ -214,6 +214,10 @@ var examples = map[string][]string{
 	"user renew":    {"pollux user renew jane --overlap 3d"},
 	"user role":     {"pollux user role jane auditor"},
 	"user totp":     {"pollux user totp ada"},
+	"upgrade run": {
+		"pollux upgrade run --dry-run --outage 15m",
+		`pollux upgrade run a b --hook './patch-and-reboot "$POLLUX_MEMBER"'`,
+	},
 	"vm run": {
 		`pollux vm run --kernel /boot/vmlinuz --initrd initrd.img --cmdline "console=ttyS0 quiet" --disk root.raw --net tap=tap0 --memory 512M`,
 		"pollux vm run --firmware uefi --firmware-vars vars.raw --disk debian.raw --memory 1G",

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/release"
 	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // upgradePlan describes the progress of an upgrade and its next step.
@@ -93,7 +94,8 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 }
 
 func (p *app) upgradeCommand() *cobra.Command {
-	return commandGroup("upgrade", "Plan a rolling upgrade of the cluster", "",
+	return commandGroup("upgrade", "Plan or run a rolling upgrade of the cluster", "",
+		p.upgradeRunCommand(),
 		p.withOutput(&cobra.Command{
 			Use:   "plan",
 			Short: "Show upgrade progress and the next step",
@@ -142,12 +144,13 @@ func (p *app) guestRenewCommand() *cobra.Command {
 	var o mutationFlags
 	var all bool
 	cmd := p.mutation("renew", "Upgrade a running guest to the installed Pollux version", `Replaces the replica process, switches over, replaces the other process, and returns the guest to its original host. The
-guest keeps running but is unprotected while each new replica is synchronized. You can interrupt the command and run it
+guest keeps running but has one copy while each new replica compares its recent disk writes. You can interrupt the command and run it
 again.
 
-With --all, each guest is renewed once the previous one is protected again.`, &o, true,
+A running backup, snapshot, export or drill of the guest is awaited first. With --all, each guest is renewed once the
+previous one is protected again. Guests that can't be renewed now are skipped and listed, with exit code 5 or 9.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			return p.renewGuest(ctx, cmd.ErrOrStderr(), name, o)
+			return p.renewGuest(ctx, cmd, name, o)
 		})
 	cmd.Flags().BoolVar(&all, "all", false, "renew all outdated guests, one at a time")
 	named, one := cmd.Args, cmd.RunE
@@ -171,22 +174,28 @@ With --all, each guest is renewed once the previous one is protected again.`, &o
 	return cmd
 }
 
-func (p *app) renewAll(cmd *cobra.Command, o mutationFlags) error {
+// renewOutdated renews all outdated guests. The result is nil if it could not begin.
+func (p *app) renewOutdated(cmd *cobra.Command, o mutationFlags) ([]console.Guest, error) {
 	s, err := p.status(cmd.Context())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i := range s.Guests {
 		g, err := awaitProcesses(cmd.Context(), &s.Guests[i], p.client().Guest)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		s.Guests[i] = *g
 	}
-	renewed, left := renewInTurn(s.Guests, func(name string) (*console.Guest, error) {
-		return p.renewGuest(cmd.Context(), cmd.ErrOrStderr(), name, o)
-	})
-	err = p.write(cmd.OutOrStdout(), renewed, func(w io.Writer) {
+	return renewInTurn(s.Guests, func(name string) (*console.Guest, error) { return p.renewGuest(cmd.Context(), cmd, name, o) })
+}
+
+func (p *app) renewAll(cmd *cobra.Command, o mutationFlags) error {
+	renewed, left := p.renewOutdated(cmd, o)
+	if renewed == nil {
+		return left
+	}
+	err := p.write(cmd.OutOrStdout(), renewed, func(w io.Writer) {
 		for i := range renewed {
 			if o.dryRun {
 				fmt.Fprint(w, "would be renewed: ")
@@ -201,10 +210,11 @@ func (p *app) renewAll(cmd *cobra.Command, o mutationFlags) error {
 }
 
 // renewInTurn renews the outdated guests one at a time. It stops at a guest that is not protected afterwards, so that a
-// fault takes down at most one guest. Guests that have no replica to begin with cannot be renewed, and are skipped.
+// fault takes down at most one guest. It skips guests that have no replica to begin with, and those for which a step is
+// refused, which leaves them protected.
 func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest, error)) ([]console.Guest, error) {
 	renewed := []console.Guest{}
-	var skipped []string
+	var skipped, refused []string
 	for i := range guests {
 		g := &guests[i]
 		if len(outdatedHosts(g)) == 0 {
@@ -215,18 +225,76 @@ func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest
 			continue
 		}
 		now, err := renew(g.Name)
+		if exitCode(err) == exitRefused {
+			refused = append(refused, fmt.Sprintf("guest %s was not renewed: %v", g.Name, err))
+			continue
+		}
 		if err == nil && !replicated(now) {
 			err = console.Errorf(console.CodeUnprotected, "it is %s", now.State)
 		}
 		if err != nil {
-			return renewed, fmt.Errorf("renew guest %s: %w. The remaining guests were not changed: run the command again once it is protected", g.Name, err)
+			return renewed, fmt.Errorf("renew guest %s: %w. The remaining guests were not changed: run the command again once it is protected%s", g.Name, err, sentences(refused))
 		}
 		renewed = append(renewed, *now)
 	}
 	if len(skipped) > 0 {
-		return renewed, console.Errorf(console.CodeUnprotected, "not renewed because they have no replica: %s. Run the command again once they are protected, or stop and start them", strings.Join(skipped, ", "))
+		return renewed, console.Errorf(console.CodeUnprotected, "not renewed because they have no replica: %s. Run the command again once they are protected, or stop and start them%s", strings.Join(skipped, ", "), sentences(refused))
+	}
+	if len(refused) > 0 {
+		return renewed, console.Errorf(console.CodeRefused, "%s", strings.Join(refused, ". "))
 	}
 	return renewed, nil
+}
+
+// sentences formats texts to follow another sentence.
+func sentences(texts []string) string { return strings.Join(append([]string{""}, texts...), ". ") }
+
+// workInProgress names the work on a guest that a switchover or a new replica would abort, or returns "".
+func workInProgress(g *console.Guest) string {
+	if i := slices.IndexFunc(g.DiskJobs, func(j console.DiskJob) bool { return !j.Done }); i >= 0 {
+		return "its " + g.DiskJobs[i].Kind
+	}
+	for _, p := range g.Processes {
+		switch s := p.Status; {
+		case s == nil:
+		case s.Backup != nil && !s.Backup.Done:
+			return "its backup"
+		case s.Export != nil:
+			return "its export"
+		}
+	}
+	switch {
+	case g.Backups != nil && g.Backups.Running != nil:
+		return "its backup"
+	case g.Drill.Running() != nil:
+		return "its drill"
+	case g.Move != nil && g.Move.GivenUp == "":
+		return "the move of its replica"
+	}
+	return ""
+}
+
+// awaitIdle polls a guest until it has no workInProgress. If that outlasts a limit other than 0, the error has
+// CodeRefused, because nothing was changed.
+func awaitIdle(ctx context.Context, progress io.Writer, g *console.Guest, limit time.Duration, fetch func(context.Context, string) (*console.Guest, error)) (_ *console.Guest, err error) {
+	for began, said := time.Now(), ""; ; {
+		work := workInProgress(g)
+		switch {
+		case work == "":
+			return g, nil
+		case limit != 0 && time.Since(began) >= limit:
+			return nil, console.Errorf(console.CodeRefused, "%s is still in progress after %v, and would be aborted", work, limit)
+		case work != said:
+			fmt.Fprintf(progress, "%s: waiting for %s\n", textfmt.Text(g.Name), textfmt.Text(work))
+			said = work
+		}
+		if !throttle.Sleep(ctx, time.Second) {
+			return nil, ctx.Err()
+		}
+		if g, err = fetch(ctx, g.Name); err != nil {
+			return nil, err
+		}
+	}
 }
 
 func replicated(g *console.Guest) bool {
@@ -264,8 +332,8 @@ func awaitProcesses(ctx context.Context, g *console.Guest, fetch func(context.Co
 // undoes it.
 const maxRenewSteps = 8
 
-func (p *app) renewGuest(ctx context.Context, progress io.Writer, name string, o mutationFlags) (*console.Guest, error) {
-	c := p.client()
+func (p *app) renewGuest(ctx context.Context, cmd *cobra.Command, name string, o mutationFlags) (*console.Guest, error) {
+	c, progress := p.client(), cmd.ErrOrStderr()
 	g, err := c.Guest(ctx, name)
 	if err != nil {
 		return nil, err
@@ -276,6 +344,18 @@ func (p *app) renewGuest(ctx context.Context, progress io.Writer, name string, o
 			return nil, err
 		}
 		hosts := outdatedHosts(g)
+		due := len(hosts) > 0 || g.Primary != home && g.Replica == home
+		if work := workInProgress(g); due && work != "" && o.dryRun {
+			fmt.Fprintf(progress, "%s: would wait for %s\n", textfmt.Text(name), textfmt.Text(work))
+		} else if due && work != "" && !o.noWait {
+			if g, err = awaitIdle(ctx, progress, g, o.wait, c.Guest); err != nil {
+				return nil, err
+			}
+			if g, err = awaitProcesses(ctx, g, c.Guest); err != nil {
+				return nil, err
+			}
+			hosts = outdatedHosts(g)
+		}
 		switch {
 		case slices.Contains(hosts, g.Replica) || o.dryRun && len(hosts) > 0:
 			fmt.Fprintf(progress, "%s: creating a new replica on %s\n", textfmt.Text(name), textfmt.Text(g.Replica))
@@ -288,9 +368,13 @@ func (p *app) renewGuest(ctx context.Context, progress io.Writer, name string, o
 		default:
 			return g, nil
 		}
+		if err == nil && o.dryRun {
+			g.Warnings = nil // about the work that the renewal waits for
+		}
 		if err != nil || o.dryRun || o.noWait {
 			return g, err
 		}
+		warn(cmd, g.Warnings)
 	}
 	return g, console.Errorf(console.CodeTimeout, "guest %s still has processes of the previous version on %s; is the new version installed there?", name, strings.Join(outdatedHosts(g), " and "))
 }

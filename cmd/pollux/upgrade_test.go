@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -81,12 +83,14 @@ func TestRenewInTurn(t *testing.T) {
 	for name, c := range map[string]struct {
 		guests          []console.Guest
 		fails, loses    string // the guest whose renewal does, and the one that has no replica afterwards
+		refused         string
 		asked, wantText string
 		done, code      int
 	}{
 		"those that need it":     {guests: []console.Guest{one, fresh, two}, asked: "one two", done: 2},
 		"none does":              {guests: []console.Guest{fresh}},
 		"one has no replica":     {guests: []console.Guest{alone, two}, asked: "two", done: 1, wantText: "replica: alone", code: exitUnprotected},
+		"a refusal is skipped":   {guests: []console.Guest{one, two}, refused: "one", asked: "one two", done: 1, wantText: "guest one was not renewed: not now", code: exitRefused},
 		"a failure ends it":      {guests: []console.Guest{one, two}, fails: "one", asked: "one", wantText: "renew guest one: too slow", code: exitTimeout},
 		"so does a lost replica": {guests: []console.Guest{one, two}, loses: "one", asked: "one", wantText: "it is solo", code: exitUnprotected},
 	} {
@@ -97,6 +101,8 @@ func TestRenewInTurn(t *testing.T) {
 			switch name {
 			case c.fails:
 				return nil, console.Errorf(console.CodeTimeout, "too slow")
+			case c.refused:
+				return nil, console.Errorf(console.CodeRefused, "not now")
 			case c.loses:
 				g = guest(name, raftstate.Solo, false)
 			}
@@ -121,6 +127,23 @@ func TestAHostThatDoesNotAnswerIsNotTakenForRenewed(t *testing.T) {
 			})
 			if got := fmt.Sprint(outdatedHosts(cmp.Or(g, &console.Guest{})), err); !strings.Contains(got, want) {
 				t.Errorf("%s; want %s", got, want)
+			}
+		}
+	})
+}
+
+func TestRenewalWaitsForABackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for limit, want := range map[time.Duration]int{0: exitDone, time.Minute: exitRefused} {
+			ends := time.Now().Add(3 * time.Hour)
+			fetch := func(context.Context, string) (*console.Guest, error) {
+				return &console.Guest{Name: "g", Processes: []console.Process{{Status: &ipc.Status{Backup: &ipc.Backup{Done: time.Now().After(ends)}}}}}, nil
+			}
+			var progress strings.Builder
+			g, _ := fetch(t.Context(), "g")
+			_, err := awaitIdle(t.Context(), &progress, g, limit, fetch)
+			if exitCode(err) != want || time.Now().After(ends) != (err == nil) || progress.String() != "g: waiting for its backup\n" {
+				t.Errorf("limit %v: %v, %q", limit, err, progress.String())
 			}
 		}
 	})

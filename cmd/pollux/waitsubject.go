@@ -79,7 +79,7 @@ var localWaits = map[string]string{
 // print.
 var withoutNotice = []string{
 	"daemon", "host", "witness", "dataplane", "dataplane-events", "dataplane-tpm", "fork", "import-image", "serve-files", "demo agent", "demo keeper", "qualify guest",
-	"console", "guest console", "guest screen", "vm run", "bench", "demo", "events export", "events verify",
+	"console", "guest console", "guest screen", "vm run", "bench", "demo", "events export", "events verify", "upgrade run",
 	"encryption new-key", "man-pages", "openapi", cobra.ShellCompRequestCmd,
 }
 
