@@ -132,4 +132,19 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 	if _, err := b.client.Guest(t.Context(), "copy"); !isCode(err, console.CodeNoSuchGuest) {
 		t.Errorf("the copy: %v", err)
 	}
+
+	c.Play(2, "modes.yml")
+	is("pacs", func(g *console.Guest) bool { return g.Spec.Mode == raftstate.Lockstep })
+
+	// The hosts are patched one at a time, each while it is in maintenance.
+	work := filepath.Join(t.TempDir(), "work.yml")
+	must(os.WriteFile(work, []byte(`- pollux.cluster.info:
+  register: now
+- ansible.builtin.assert:
+    that: now.members.values() | selectattr('maintenance', 'defined') | map(attribute='name') | list == [inventory_hostname]
+`), 0o600))
+	out := c.Run("ansible-playbook", "pollux.cluster.patch", "-i", "a,b", "-c", "local", "-e", "pollux_hosts=all", "-e", "pollux_work="+work)
+	if strings.Count(out, "All assertions passed") != 2 {
+		t.Errorf("the patch playbook prints\n%s", out)
+	}
 }

@@ -183,7 +183,7 @@ var (
 // Keys of JSON documents and configurations, and whatever else is written like them, are in the source.
 func TestIdentifiersExist(t *testing.T) {
 	source := map[string]bool{}
-	for name, text := range files(t, ".go", ".c", ".h", ".S", ".py") {
+	for name, text := range files(t, ".go", ".c", ".h", ".S", ".py", ".yml") {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}

@@ -14,7 +14,7 @@ FIXED_OF = dict(disks=("serial", "storage"), networks=("mac", "mtu"))
 NEW = dict(
     hosts=[], kernel="", initrd="", cmdline="", firmware="", memory="256M", cpus=1, cpu="pair", os="linux", disks=[], networks=[], cdrom=None,
     clock="utc", screen=False, secure_boot=False, tpm=False, on_panic="restart", on_poweroff="stop", restart_delay=0, stop_timeout=0, start_after=[], unprotected_max=0,
-    tags=[], note="",
+    tags=[], note="", mode="checkpoints",
 )
 
 
@@ -87,7 +87,7 @@ def settings_of(guest):
         clock=will.get("clock") or "utc", screen=will.get("screen", False),
         secure_boot=will.get("trust", {}).get("secure_boot", False), tpm=will.get("trust", {}).get("tpm", False),
         on_panic=spec.get("on_panic") or "restart", stop_timeout=spec.get("stop_ms", 0) // 1000, start_after=sorted(spec.get("start_after", [])),
-        on_poweroff=spec.get("on_poweroff") or "stop", restart_delay=spec.get("restart_delay_ms", 0) // 1000,
+        mode=spec.get("mode") or "checkpoints", on_poweroff=spec.get("on_poweroff") or "stop", restart_delay=spec.get("restart_delay_ms", 0) // 1000,
         unprotected_max=guest.get("objective", {}).get("unprotected_max_seconds", 0), tags=guest.get("tags", []), note=guest.get("note", ""),
     )
 
@@ -137,6 +137,8 @@ def creation(wanted):
     )
     if s["on_poweroff"] != "stop":  # older members reject the key
         spec["on_poweroff"] = s["on_poweroff"]
+    if s["mode"] != "checkpoints":  # likewise
+        spec["mode"] = s["mode"]
     if s["restart_delay"]:  # likewise
         spec["restart_delay_ms"] = s["restart_delay"] * 1000
     if s["cdrom"] is not None:
@@ -176,6 +178,7 @@ def operations(guest, has, after):
         (("hosts",), "hosts", dict(hosts=after["hosts"])),
         (("cpu", "os"), "cpu", dict(policy=after["cpu"], hyperv=after["os"] == "windows")),
         (("cdrom",), "cdrom", dict(medium=medium(after))),
+        (("mode",), "mode", dict(mode=after["mode"])),
         (("on_panic",), "on-panic", dict(on_panic=after["on_panic"])),
         (("on_poweroff",), "on-poweroff", dict(on_poweroff=after["on_poweroff"])),
         (("restart_delay",), "restart-delay", dict(restart_delay_ms=after["restart_delay"] * 1000)),

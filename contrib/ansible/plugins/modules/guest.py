@@ -11,12 +11,14 @@ options:
   state:
     description:
       - C(present) neither starts nor stops it. C(protected) is C(started), and waits until it has its replica.
-      - C(mirrored) is the same for a guest in mirror mode. Each of the two fails for a guest of the other kind.
+      - C(mirrored) is the same for a guest in mirror mode, and creates a new guest in that mode.
+      - Each of the two fails for an existing guest of the other kind, unless C(mode) changes that.
       - A suspended guest counts as stopped, and C(started) resumes it.
       - C(absent) deletes a guest that is stopped. Its disks are moved aside.
     type: str
     choices: [present, started, protected, mirrored, stopped, absent]
     default: present
+  mode: {description: "The replication mode, as with C(pollux guest mode). It changes while the guest runs.", type: str, choices: [checkpoints, lockstep, always-lockstep, mirror]}
   force: {description: "With C(stopped) or C(absent): end a running guest at once, as by pulling its plug.", type: bool, default: false}
   clone: {description: The guest to clone. Ignored if the guest exists., type: str}
   hosts: {description: "Hosts that may hold a copy, the first one starts it. For a new guest where the cluster has two: both.", type: list, elements: str}
@@ -138,6 +140,14 @@ def remove(task, guest):
     task.operate(("guests", name), dict(confirm=name), "DELETE")
 
 
+def check_mode_of(name, state, mode):
+    """Returns the state that a guest has once it is replicated in a mode. It fails if the task waits for the other one."""
+    replicated = "mirrored" if mode == "mirror" else "protected"
+    if state in ("protected", "mirrored") and state != replicated:
+        raise Error(f"{name} is configured to be {replicated}, not {state}: the option `mode` changes that", "refused")
+    return replicated
+
+
 def work(task):
     name, state, wait = task.params["name"], task.params["state"], dict(wait_seconds=task.params["timeout"])
     wanted = settings.wanted_by(task.params)
@@ -145,6 +155,11 @@ def work(task):
     if state == "absent":
         remove(task, guest)
         return
+    if not guest and "mode" not in wanted:
+        original = task.params["clone"] and task.api.guest(task.params["clone"])
+        if state == "mirrored" or state == "protected" and original and original["spec"].get("mode") == "mirror":
+            wanted["mode"] = "mirror" if state == "mirrored" else "checkpoints"
+    replicated = check_mode_of(name, state, wanted.get("mode") or guest and guest["spec"].get("mode"))  # before anything is made
     guest = guest or make(task, wanted)
     if not guest:
         task.differs({}, shown(wanted, state))
@@ -157,18 +172,17 @@ def work(task):
     power = []
     if state == "stopped" and not stands(guest):
         power.append(("stop", dict(wait, force=task.params["force"])))
-    replicated = "mirrored" if guest["spec"].get("mode") == "mirror" else "protected"
-    if state in ("protected", "mirrored") and state != replicated:
-        task.module.fail_json(msg=f"{name} is configured to be {replicated}, not {state}: `pollux guest mode` changes that", **task.result)
     if state in ("started", replicated) and not runs(guest):
         power.append(("start", {}))  # without a time of ours the daemon reports at once what a host lacks
-    if state == replicated and guest["state"] != replicated:
+    if state == replicated and (guest["state"] != replicated or after["mode"] != has["mode"]):
         power.append(("protect", wait))
     if state == "stopped" and power:  # the stop applies pending changes, which gives the hardware a new revision
         guest.get("revisions", {}).pop("hardware", None)
     changes = settings.operations(guest, has, after)
     task.differs(shown(has, guest["state"]) if was else {}, shown(after, state if power else guest["state"]))
     run_operations(task, power + changes if state == "stopped" else changes + power)
+    if state == "mirrored" and power and not task.check_mode:  # a guest that was protected drops its memory a moment later
+        task.api.wait(f"{name} to be mirrored", lambda: task.api.guest(name)["state"] == "mirrored")
     if (power or changes) and not task.check_mode:
         guest = task.api.get("guests", name)
     task.result.update(guest=discreet(guest), waiting=guest["assignment"].get("waiting", {}))
@@ -188,6 +202,7 @@ def main():
         cdrom=text, clock=dict(text, choices=["utc", "localtime"]), screen=switch, secure_boot=switch, tpm=switch,
         on_panic=dict(text, choices=["restart", "stop", "keep"]), stop_timeout=number, start_after=names, unprotected_max=number, tags=names, note=text,
         on_poweroff=dict(text, choices=["stop", "restart"]), restart_delay=number,
+        mode=dict(text, choices=["checkpoints", "lockstep", "always-lockstep", "mirror"]),
     ))
 
 
