@@ -94,11 +94,15 @@ func (f Folders) collect(dir fsproxy.Dir, all bool) (locked bool, err error) {
 
 // unusedPacks returns the files of a series' packs that none of a folder's images needs.
 func (f Folders) unusedPacks(dir fsproxy.Dir, series string, files []found, all bool) (unused []string, err error) {
-	needed, doubtful, newest := map[packID]bool{}, map[int]bool{}, 0
+	// Packs up to the number settled belong to no running backup. A backup names its indexes one by one, so another
+	// disk's index only proves that the earlier backups have ended.
+	needed, doubtful, settled := map[packID]bool{}, map[int]bool{}, 0
 	for _, file := range files {
-		if newest = max(newest, file.number); file.series != series || !IsIndexName(file.name) {
+		if file.series != series || !IsIndexName(file.name) {
+			settled = max(settled, file.number-1)
 			continue
 		}
+		settled = max(settled, file.number)
 		i, err := openImage(dir, file.name, f.Keys)
 		if errors.Is(err, ErrDamaged) { // a good copy of the index may be put back
 			doubtful[file.number] = true
@@ -117,7 +121,7 @@ func (f Folders) unusedPacks(dir fsproxy.Dir, series string, files []found, all 
 	}
 	for name := range stored {
 		p, is := parsePack(strings.TrimSuffix(name, partial))
-		if is && !needed[p] && !doubtful[int(p.number)] && (all || int(p.number) <= newest) {
+		if is && !needed[p] && !doubtful[int(p.number)] && (all || int(p.number) <= settled) {
 			unused = append(unused, name)
 		}
 	}

@@ -327,6 +327,31 @@ func TestAnInterruptedPackedBackupIsNotAdopted(t *testing.T) {
 	}
 }
 
+// Another host may prune the folder while a backup renames its indexes, one disk after the other.
+func TestCollectSparesABackupThatIsBeingNamed(t *testing.T) {
+	p, d := newPackedPlan(t, false), newMemoryDisk(ClusterBytes)
+	d.fill(p.random, 0)
+	folder := filepath.Join(p.path, p.name)
+	s, err := begin(t, folder, "g-vars", "g-disk0")
+	p.ok(err)
+	s.Pack(0)
+	for disk := range 2 {
+		p.ok(s.Resize(disk, d.size), s.WriteAt(disk, d.clusters[0], 0))
+		_, err := s.Finish(disk)
+		p.ok(err)
+	}
+	named, unnamed := filepath.Join(folder, "g-disk0.1.index"), filepath.Join(folder, "g-disk0"+partial)
+	p.ok(os.Rename(named, unnamed), p.Collect(p.name), os.Rename(unnamed, named))
+	p.ok(d.restoresFrom(p.Dir, p.name, 1, p.Keys))
+
+	// If it is never completed, its packs go after the next backup.
+	p.ok(os.Remove(named))
+	p.backUp(d)
+	if p.ok(p.Collect(p.name)); p.packs("1-*") != nil {
+		t.Errorf("left: %v", p.packs("1-*"))
+	}
+}
+
 func TestVerificationReadsSharedDataOnce(t *testing.T) {
 	p, d := newPackedPlan(t, false), newMemoryDisk(100*ClusterBytes)
 	for _, changed := range [][]int64{upTo(100), {5}, {6, 7}, nil} {
