@@ -72,7 +72,7 @@ type Point struct {
 	// Reflink is true for a reflink snapshot, whose files are Directory/GUEST-DISK.raw.
 	Reflink bool `json:"reflink,omitempty"`
 
-	// Hosts can read its images, which are Directory/GUEST-DISK.Number.qcow2.
+	// Hosts can read its images, which are Directory/GUEST-DISK.Number.qcow2 unless it is Packed or Reflink.
 	Hosts     []string `json:"hosts,omitempty"`
 	Directory string   `json:"directory,omitempty"`
 	Number    int      `json:"number,omitempty"`
