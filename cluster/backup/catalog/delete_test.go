@@ -65,6 +65,34 @@ func TestDeletionIsNoLoss(t *testing.T) {
 	}))
 }
 
+// A scan finds only some of a backup's indexes if a crash has interrupted their deletion, or if it runs on another host.
+func TestAPartlyDeletedBackupIsNoDamage(t *testing.T) {
+	c, dir := withBackup(t)
+	ctx := t.Context()
+	root, err := fsproxy.OpenLocal(dir)
+	must(t, err)
+	set, err := backupstore.Begin(root, []string{"g-disk0", "g-disk1"})
+	must(t, err)
+	set.Pack(0)
+	must(t, set.Describe(backupstore.Description{}))
+	for disk := range 2 {
+		must(t, set.Take(ctx, disk, backupstore.Raw{Bytes: 512}, func(int64) {}))
+	}
+	must(t, set.Close())
+	if c.Publish(ctx, "g", dir); len(c.List("g")) != 2 {
+		t.Fatalf("before the deletion: %+v", c.List("g"))
+	}
+	must(t, c.Delete(ctx, retention.Deletion{Guest: "g", Directory: dir, Only: []int{2}, Explicit: true}, func() error {
+		must(t, os.Remove(dir+"/g-disk0.2.index"))
+		for range 2 {
+			if c.Publish(ctx, "g", dir); len(c.List("g")) != 1 {
+				t.Errorf("a scan during the deletion lists %+v", c.List("g"))
+			}
+		}
+		return nil
+	}))
+}
+
 func TestDeleteAsksTheGate(t *testing.T) {
 	c, ctx := newCatalog(t), t.Context()
 	must(t, c.Update(ctx, "g", func([]restorepoint.Point) []restorepoint.Point {

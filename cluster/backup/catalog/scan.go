@@ -235,8 +235,7 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 		if p.MissingKey != "" || p.Unreadable != "" { // its ID and its owner may be unknown
 			return false
 		}
-		incomplete := p.Damage != "" && !p.Suspect() && p.Verified.IsZero() // it may be in the middle of being renamed or deleted
-		return adoptAll || p.Name != "" || !incomplete && (p.Kind == restorepoint.SiteCopy || exists && owner.Owns(p.UUID, p.Capture))
+		return adoptAll || p.Name != "" || !p.Incomplete() && (p.Kind == restorepoint.SiteCopy || exists && owner.Owns(p.UUID, p.Capture))
 	}
 	defer signal(c.wakeVerify)
 	return c.updateAndReport(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {

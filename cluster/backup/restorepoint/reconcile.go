@@ -70,6 +70,11 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 			} else if here {
 				listed[i].MissingKey = f.MissingKey
 			}
+		case p.Deleting() && f.Packed && f.Incomplete(): // some of its indexes are gone already
+			delete(found, at)
+			if here {
+				listed[i] = p.without(s.Host, now)
+			}
 		case exists && f.ID == p.ID:
 			listed[i] = p.seen(f, s.Host, now)
 			delete(found, at)
@@ -125,6 +130,9 @@ func (p Point) outdates(recorded time.Time) bool {
 
 // Deleting reports whether retention has begun to delete a backup or a site copy.
 func (p Point) Deleting() bool { return p.Name == "" && !p.Expires.IsZero() }
+
+// Incomplete reports whether a point that a scan has found may be in the middle of being renamed or deleted.
+func (p Point) Incomplete() bool { return p.Damage != "" && !p.Suspect() && p.Verified.IsZero() }
 
 // without returns the point after a host has lost it. The last host stays named.
 func (p Point) without(host string, now time.Time) Point {
