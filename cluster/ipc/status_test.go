@@ -11,7 +11,8 @@ import (
 func TestStatusKeepsItsKeys(t *testing.T) {
 	want := strings.Fields(`
 		addresses,omitempty ahead,omitempty ahead_full,omitempty backup,omitempty balloon,omitempty confinement,omitempty detail,omitempty dirty_bytes
-		dirty_pages disk_damage,omitempty disk_diverged_bytes,omitempty disk_resent_bytes,omitempty disk_scrubbed_bytes,omitempty diverged,omitempty
+		dirty_pages disk_damage,omitempty disk_diverged_bytes,omitempty disk_resent_bytes,omitempty disk_scrubbed_bytes,omitempty
+		disks_unchanged,omitempty diverged,omitempty
 		dump,omitempty epoch_acked epoch_captured epoch_durable epochs export,omitempty facts,omitzero filled,omitempty frames_held
 		frames_released freeze,omitempty guest heals,omitempty histograms,omitempty kept,omitempty lacked_room,omitempty links,omitempty
 		lockstep,omitempty log_trouble,omitempty memory,omitempty mode no_room,omitempty off,omitempty party plugging,omitempty
