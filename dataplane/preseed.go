@@ -18,6 +18,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 	"github.com/pollux-ha/pollux/lockstep"
 	"github.com/pollux-ha/pollux/replica/preseed"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
+	"github.com/pollux-ha/pollux/replica/store"
 )
 
 const (
@@ -125,6 +127,11 @@ func (p *process) runPreseed(ctx context.Context, to ipc.Peer, hello checkpoint.
 	}
 	for pause := preseedPause; ; pause = min(2*pause, maxPreseedBackoff) {
 		err := p.preseedRounds(ctx, to, hello, stopped, update)
+		if errors.Is(err, store.ErrModified) { // the next process opens the files that are there now
+			p.log.Warn("copy the disks", zap.Error(err))
+			go p.roles.Side().Step(replicafsm.Abandon{}) // expirePreseed may be waiting for this goroutine
+			return
+		}
 		if ctx.Err() != nil || err == nil {
 			return
 		}

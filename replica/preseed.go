@@ -38,7 +38,16 @@ func (x *session) servePreseed(m *checkpoint.Preseed) error {
 	if err := s.cfg.Handler.Log("pre-seeding", fmt.Sprintf("the disks are about to be overwritten from %v in term %d", m.Primary, m.Term)); err != nil {
 		return x.refuse(replicafsm.Refuse{Why: "the event log can't be written: " + err.Error()})
 	}
-	target, err := disks.BeginPreseed(m.Term)
+	begin := disks.BeginPreseed
+	if stoppedIn != 0 {
+		begin = disks.ReceiveStoppedCopy
+	}
+	target, err := begin(m.Term)
+	defer func() {
+		if errors.Is(err, store.ErrModified) { // the next process opens the files that are there now
+			s.Step(replicafsm.Abandon{})
+		}
+	}()
 	if err != nil {
 		return x.refuse(replicafsm.Refuse{Why: "prepare the disks: " + err.Error()})
 	}

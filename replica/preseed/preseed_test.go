@@ -122,7 +122,9 @@ func connectIn(a, c *host, stoppedIn raftstate.Term) *copying {
 		r, w := checkpoint.NewReader(far, nil, checkpoint.DefaultLimits()), checkpoint.NewWriter(far)
 		m, err := readMessage[*checkpoint.Preseed](r)
 		var to *store.Preseed
-		if err == nil {
+		if err == nil && stoppedIn != 0 {
+			to, err = c.ReceiveStoppedCopy(m.Term)
+		} else if err == nil {
 			to, err = c.BeginPreseed(m.Term)
 		}
 		if err == nil {

@@ -90,6 +90,11 @@ func (x *Sender) Round() (left int64, err error) {
 			return 0, err
 		}
 	}
+	if x.stopped { // the base makes the other copy current
+		if err := x.s.CheckUnmodified(); err != nil {
+			return 0, err
+		}
+	}
 	if err := x.w.Write(&checkpoint.DiskBase{Base: base}); err != nil {
 		return 0, err
 	}

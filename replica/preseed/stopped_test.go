@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,10 +59,43 @@ func TestWriteFromOutsideToAStoppedGuest(t *testing.T) {
 	if err := copyStopped(a, b, func() error { a.writeOutside(); return nil }); !errors.Is(err, store.ErrModified) || trusted(a, b) != 0 {
 		t.Fatalf("during the copy: %v", err)
 	}
+	a.restart()
 	a.must(copyStopped(a, b, nil))
 	equal(a, b)
 	a.writeOutside()
 	if a.restart(); a.Unchanged() || trusted(a, b) != 0 {
 		t.Error("a write between the copy and the exit of its process is not noticed")
+	}
+}
+
+// replaceOutside is another program that moves the disk file away, and puts an older one in its place.
+func (h *host) replaceOutside() {
+	path := h.cfg.Disks[0].Path
+	h.must(errors.Join(os.Rename(path, path+".old"), os.WriteFile(path, bytes.Repeat([]byte{7}, stoppedSize), 0o600), os.Chtimes(path, time.Time{}, time.Unix(1, 0))))
+}
+
+func TestChangeFromOutsideVoidsTheCopy(t *testing.T) {
+	for name, change := range map[string]func(source, target *host){
+		"the source is replaced": func(a, _ *host) { a.replaceOutside() },
+		"the target is replaced": func(_, b *host) { b.replaceOutside() },
+		"the target is written":  func(_, b *host) { b.writeOutside() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newHost(t, stoppedSize), newHost(t, stoppedSize)
+			a.restart() // with nothing to send, the change can't coincide with one of the target's writes
+			x := connectIn(a, b, 3)
+			x.between = sync.OnceValue(func() error {
+				time.Sleep(20 * time.Millisecond) // file times are coarse
+				change(a, b)
+				return nil
+			})
+			if err := errors.Join(x.CopyStopped(3), x.end()); !errors.Is(err, store.ErrModified) || !b.isMarked(diskstate.Inconsistent) {
+				t.Fatalf("the copy counts: %v", err)
+			}
+			a.restart()
+			b.restart()
+			a.must(copyStopped(a, b, nil))
+			equal(a, b)
+		})
 	}
 }

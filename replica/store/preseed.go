@@ -15,11 +15,17 @@ var ErrClaimed = errors.New("this host's copy of the disks is used for something
 // Preseed writes the disks of a guest whose replica is still on another host. They are marked inconsistent, and only a
 // resync makes them consistent. Once a resync, a start or a newer Preseed has begun, it changes nothing more: the
 // worker checks that before each of its jobs.
-type Preseed struct{ s *Store }
+type Preseed struct {
+	s       *Store
+	stopped bool // the guest is
+}
 
 // BeginPreseed is BeginResync for a preseed.
 func (s *Store) BeginPreseed(term raftstate.Term) (*Preseed, error) {
-	a := &Preseed{s}
+	return s.beginPreseed(&Preseed{s: s}, term)
+}
+
+func (s *Store) beginPreseed(a *Preseed, term raftstate.Term) (*Preseed, error) {
 	s.preseed.Store(a)
 	return a, a.do(func() error { return s.overwrite(term) })
 }
@@ -33,8 +39,13 @@ func (a *Preseed) do(fn func() error) error {
 			refusal <- ErrClaimed
 			return nil
 		}
-		err := fn()
-		if errors.Is(err, ErrNoSpace) {
+		var err error
+		if a.stopped {
+			err = a.s.ownChange(fn)
+		} else {
+			err = fn()
+		}
+		if errors.Is(err, ErrNoSpace) || errors.Is(err, ErrModified) {
 			refusal <- err
 			return nil
 		}

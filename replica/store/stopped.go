@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/diskstate"
@@ -13,28 +15,29 @@ import (
 // The disks of a stopped guest are copied to its second host in one round of a preseed. Afterwards both copies have a
 // marker of the copy's term, and the same base.
 
-// ErrModified means that another program wrote to the disks of a stopped guest while they were open.
+// ErrModified means that another program changed the disks of a stopped guest while they were open. The files may
+// have been replaced, so only a new Store can copy them.
 var ErrModified = errors.New("another program has written to the guest's disks: they are compared again")
 
 // Unchanged reports whether only Pollux is known to have written to the disks since they last equalled another copy.
 // It does no I/O.
 func (s *Store) Unchanged() bool { return s.unchanged.Load() }
 
-// modificationTimes returns those of the disk files.
-func (s *Store) modificationTimes() (times []time.Time) {
+// changeTimes returns the ctimes of the disk files, which also change when a file is renamed or replaced.
+func (s *Store) changeTimes() (times []time.Time) {
 	for _, d := range s.all() {
-		if info, err := d.file.Stat(); err == nil && d.device == nil {
-			times = append(times, info.ModTime())
+		var st unix.Stat_t
+		if d.device == nil && unix.Fstat(int(d.file.Fd()), &st) == nil {
+			times = append(times, time.Unix(st.Ctim.Unix()))
 		}
 	}
 	return times
 }
 
-// checkUnmodified gives up all records of changes if the files were written since the last call, or since they were
-// opened. An operator may well replace the content of a stopped guest's disk, and no lock prevents that.
-func (s *Store) checkUnmodified() error {
-	now := s.modificationTimes()
-	if before := s.modified.Swap(&now); slices.EqualFunc(*before, now, time.Time.Equal) {
+// CheckUnmodified gives up all records of changes if another program has changed the files since they were opened. An
+// operator may well replace a stopped guest's disk, and no lock prevents that.
+func (s *Store) CheckUnmodified() error {
+	if slices.EqualFunc(*s.modified.Load(), s.changeTimes(), time.Time.Equal) {
 		return nil
 	}
 	s.unchanged.Store(false)
@@ -42,30 +45,42 @@ func (s *Store) checkUnmodified() error {
 	return errors.Join(ErrModified, s.record.Invalidate("another program has written to the disks"))
 }
 
+// ownChange runs fn, which may change the files, unless another program has. A write from outside while fn runs goes
+// unnoticed.
+func (s *Store) ownChange(fn func() error) error {
+	if err := s.CheckUnmodified(); err != nil {
+		return err
+	}
+	defer func() { s.modified.Store(new(s.changeTimes())) }()
+	return fn()
+}
+
 // BeginStoppedCopy prepares the current disks of a stopped guest to be copied in a term. Their marker dates them, so
 // that their host notices any later write.
 func (s *Store) BeginStoppedCopy(term raftstate.Term) error {
 	s.copied.Store(true)
-	if err := s.checkUnmodified(); err != nil {
-		return err
-	}
 	if err := s.Record().Sync(); err != nil {
 		return err
 	}
-	return s.WriteMarker(term, 0)
+	return s.ownChange(func() error { return s.WriteMarker(term, 0) })
 }
 
 // EndStoppedCopy makes the base that the other host has taken this host's too.
 func (s *Store) EndStoppedCopy(base checkpoint.BaseID) error {
-	if err := s.checkUnmodified(); err != nil {
+	return s.ownChange(func() error {
+		if !s.record.Begin(base) {
+			return nil // the next resync compares everything
+		}
+		err := s.Record().Commit(base)
+		s.unchanged.Store(s.Base() == base)
 		return err
-	}
-	if !s.record.Begin(base) {
-		return nil // the next resync compares everything
-	}
-	err := s.Record().Commit(base)
-	s.unchanged.Store(s.Base() == base)
-	return err
+	})
+}
+
+// ReceiveStoppedCopy is BeginPreseed for a stopped guest. No resync follows it, so it also fails with ErrModified.
+func (s *Store) ReceiveStoppedCopy(term raftstate.Term) (*Preseed, error) {
+	s.copied.Store(true)
+	return s.beginPreseed(&Preseed{s: s, stopped: true}, term)
 }
 
 // Complete makes the preseeded disks of a stopped guest a current copy as of a term. It follows TakeBase, and ends the

@@ -107,8 +107,8 @@ type Store struct {
 	preseed atomic.Pointer[Preseed] // the newest one
 
 	unchanged atomic.Bool                 // see Unchanged
-	copied    atomic.Bool                 // they are the source of a stopped guest's copy
-	modified  atomic.Pointer[[]time.Time] // of the files, for checkUnmodified
+	copied    atomic.Bool                 // they are the source or target of a stopped guest's copy
+	modified  atomic.Pointer[[]time.Time] // the files' changeTimes, for CheckUnmodified
 
 	copying   atomic.Bool               // a backup is in progress
 	promoting atomic.Pointer[time.Time] // since when a failover has waited for the disks
@@ -137,7 +137,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, errors.Join(err, s.Close())
 	}
 	s.unchanged.Store(!s.Base().IsZero())
-	s.modified.Store(new(s.modificationTimes()))
+	s.modified.Store(new(s.changeTimes()))
 	return s, nil
 }
 
