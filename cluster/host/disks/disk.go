@@ -135,7 +135,7 @@ func Prepare(cfg *config.Config, a raftstate.Assignment) error {
 		return err
 	}
 	for i, d := range a.Spec.AllDisks() {
-		number, _ := a.Spec.DiskNumber(i)
+		number, isData := a.Spec.DiskNumber(i)
 		if err := setAsideStale(Path(dir, a.Spec, i), d); err != nil {
 			return err
 		}
@@ -151,6 +151,11 @@ func Prepare(cfg *config.Config, a raftstate.Assignment) error {
 			return fmt.Errorf("disk %d: %w", number, err)
 		} else if device != nil {
 			continue
+		}
+		if !isData && a.NeverRan() {
+			if err := padFirmware(Path(dir, a.Spec, i), d); err != nil {
+				return err
+			}
 		}
 		if err := resize(Path(dir, a.Spec, i), number, d); err != nil {
 			return err

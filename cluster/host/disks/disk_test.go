@@ -435,3 +435,25 @@ func TestDiskModifiedAfterCleanStop(t *testing.T) {
 		t.Errorf("a later write goes unnoticed: %v", err)
 	}
 }
+
+// `guest import` tells the operator to copy the source's variables, by which time the second copy may have been made.
+func TestVariablesReplacedBeforeTheFirstStart(t *testing.T) {
+	cfg := hostConfig(t)
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
+		a.Created, a.Term, a.CopyTerms, a.CleanStop.Term, a.Spec.Firmware, a.Spec.Disks = 7, 1, 1, 1, raftstate.FirmwareUEFI, nil
+	})
+	path := Path(cfg.GuestDir("g"), a.Spec, 0)
+	replace := func() error {
+		return errors.Join(os.WriteFile(path, make([]byte, 528<<10), 0o600), os.Chtimes(path, time.Time{}, time.Now().Add(time.Minute)))
+	}
+	err := errors.Join(Prepare(cfg, a), replace(), diskstate.Write(path, diskstate.Marker{State: diskstate.Current, Term: 1}))
+	if err != nil || !Read(cfg, a).Modified {
+		t.Errorf("the second copy still counts: %v", err)
+	}
+	if err := Prepare(cfg, a); err != nil || Read(cfg, a).Modified {
+		t.Errorf("the variables are not extended: %v", err)
+	}
+	if a.CopyTerms = 0; replace() != nil || Prepare(cfg, a) == nil {
+		t.Error("a guest that has run accepts a truncated file")
+	}
+}

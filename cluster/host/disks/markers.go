@@ -87,12 +87,13 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 }
 
 // modified reports whether a disk file is newer than its marker. It skips block devices, which have no such time, and
-// the firmware's disk, whose time changes when it is opened.
+// the firmware's disk, whose time changes when it is opened, unless a shorter file has replaced that.
 func modified(dir string, s raftstate.Spec) bool {
-	for number := range s.Disks {
-		disk, err := os.Stat(ownPath(dir, s.DiskID(number)))
-		mark, markErr := os.Stat(ownPath(dir, s.DiskID(number)) + markerSuffix)
-		if err == nil && markErr == nil && disk.Mode().IsRegular() && disk.ModTime().After(mark.ModTime()) {
+	for i, d := range s.AllDisks() {
+		_, isData := s.DiskNumber(i)
+		disk, err := os.Stat(Path(dir, s, i))
+		mark, markErr := os.Stat(Path(dir, s, i) + markerSuffix)
+		if err == nil && markErr == nil && disk.Mode().IsRegular() && disk.ModTime().After(mark.ModTime()) && (isData || uint64(disk.Size()) < d.SizeBytes) {
 			return true
 		}
 	}

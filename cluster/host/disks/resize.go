@@ -35,6 +35,17 @@ func resize(path string, number int, d raftstate.DiskSpec) error {
 	return nil
 }
 
+// padFirmware extends a source VM's UEFI variables to the size of the firmware's disk. An operator may put them there
+// until the first start, when the second copy has given that disk a marker already.
+func padFirmware(path string, d raftstate.DiskSpec) error {
+	if info, err := os.Stat(path); err == nil && uint64(info.Size()) < d.SizeBytes {
+		if err := os.Truncate(path, int64(d.SizeBytes)); err != nil {
+			return fmt.Errorf("grow the firmware's disk to its size: %w", err)
+		}
+	}
+	return nil
+}
+
 // isTruncated reports whether a disk file of size have has lost its end.
 func isTruncated(path string, d raftstate.DiskSpec, have uint64) bool {
 	return have < d.SizeBytes && (d.ReadOnly || readMarker(path).State != "") && !slices.Contains(d.Grown, have)
