@@ -204,9 +204,9 @@ func (s *stage) build() {
 		line := s.image.Cmdline + patientBoot + artifacts.QuickBoot
 		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", line)
 	}
-	s.must("the guest is created", s.cluster.Create(ctx, guestName, args...))
 	b := s.lab.Host("b")
 	s.markOldCopy(b)
+	s.must("the guest is created", s.cluster.Create(ctx, guestName, args...))
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()
 	if o.image == postgres {
@@ -221,7 +221,8 @@ func (s *stage) build() {
 	s.protected()
 }
 
-// markOldCopy has a host's image count as an old copy, so that only the differences are sent.
+// markOldCopy has a host's image count as an old copy, so that only the differences are sent. It must precede the
+// guest's creation, which begins the copy.
 func (s *stage) markOldCopy(b *lab.Host) {
 	s.Helper()
 	s.onHost(b, `echo '{"format":1,"guest":"`+guestName+`","state":"inconsistent"}' >`+lab.StateDir+"/guests/"+guestName+"/disk0.raw.mark && sync")

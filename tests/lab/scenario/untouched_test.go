@@ -86,10 +86,10 @@ func importUntouched(t *testing.T, firmware, devices string, options ...string) 
 	data := map[string]string{"pollux/guests/" + guestName + "/disk0.raw": file}
 	s.open(lab.Options{Firmware: true, MemoryMiB: 1536, Hosts: []lab.HostOptions{{Name: "a", Data: data}, {Name: "b", Data: data}}})
 	disk, nic, b := spec.Disks[0], spec.Nets[0], s.lab.Host("b")
+	s.markOldCopy(b)
 	s.must("the lab has the same guest", s.cluster.Create(ctx, guestName, "--firmware", spec.Firmware, "--memory", fmt.Sprint(spec.MemoryBytes),
 		"--disk", fmt.Sprintf("size=%d,bus=%s,physical-block=%d", disk.SizeBytes, cmp.Or(disk.Bus, raftstate.BusVirtio), disk.PhysicalBlock),
 		"--net", fmt.Sprintf("%s,mac=%s,model=%s,slot-number=%d", nic.Bridge, nic.MAC, cmp.Or(nic.Model, raftstate.NICVirtio), nic.SlotNumber)))
-	s.markOldCopy(b)
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()
 	s.trustClients()
