@@ -18,7 +18,9 @@ import (
 )
 
 // probingQEMU stands in for a qemu-img that an image has taken over. It reports what it can do as its error message.
+// The real one answers the plan's query, so that the import reaches the conversion.
 const probingQEMU = `#!/bin/bash
+[ "$1" != map ] || exec %s "$@"
 can=
 for f in %s /proc/1/root; do [ -e $f ] && can+=" see $f"; done
 for f in /.pollux-image/* /usr/bin /self/pollux /; do [ -w $f ] && can+=" write $f"; done
@@ -65,7 +67,7 @@ func TestImportIsSandboxed(t *testing.T) {
 	// The stand-in is installed only in the host's own mount namespace.
 	upper := filepath.Join(l.Lab.Dir, "usr")
 	l.must(os.MkdirAll(upper+"/local/sbin", 0o755))
-	script := fmt.Sprintf(probingQEMU, strings.Join(secrets, " "), strings.Replace(a.Config.ClusterAddress, ":", "/", 1))
+	script := fmt.Sprintf(probingQEMU, qemuImg, strings.Join(secrets, " "), strings.Replace(a.Config.ClusterAddress, ":", "/", 1))
 	l.must(os.WriteFile(upper+"/local/sbin/qemu-img", []byte(script), 0o755))
 	mount, err := a.Run("mount.log", "/bin/mount", "-t", "overlay", "-o", "lowerdir="+upper+":/usr", "overlay", "/usr")
 	l.must(err)
