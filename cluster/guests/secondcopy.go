@@ -47,7 +47,7 @@ func (p *Deps) copyImages(ctx context.Context, a raftstate.Assignment, operator 
 // copyIfImported begins the first copy of a new guest that has an image.
 func (p *Deps) copyIfImported(ctx context.Context, a raftstate.Assignment, operator string) error {
 	if len(a.Spec.Hosts) < 2 || a.CanCopy() != "" || p.Node.CheckLevel(raftstate.SecondCopyLevel) != nil || !p.reachable(a.CurrentDisk.Host) {
-		return nil
+		return nil //nolint:nilerr // an older cluster copies the disks at the first start
 	}
 	if has, err := p.Hosts.HasImage(ctx, a); err != nil || !has {
 		return err

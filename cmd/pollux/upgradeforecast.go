@@ -85,12 +85,12 @@ func (u *rollingUpgrade) forecast(ctx context.Context, earlier *console.ClusterS
 		if i := slices.IndexFunc(earlier.Guests, func(o console.Guest) bool { return o.Name == g.Name }); i >= 0 {
 			before = &earlier.Guests[i]
 		}
-		outages := time.Duration(len(off[g.Name]))
-		resyncs := outages * resyncTime(before, &g, u.outage)
+		outages := len(off[g.Name])
+		resyncs := time.Duration(outages) * resyncTime(before, &g, u.outage)
 		if outages == 0 && (slices.Contains(f.Members, g.Primary) || slices.Contains(f.Members, g.Replica)) {
 			resyncs = 2 * resyncDelay // its replica moves instead
 		}
-		f.Guests = append(f.Guests, guestForecast{g.Name, append([]string{}, off[g.Name]...), int64((outages*u.outage + resyncs).Seconds()), int64(resyncs.Seconds())})
+		f.Guests = append(f.Guests, guestForecast{g.Name, append([]string{}, off[g.Name]...), int64((time.Duration(outages)*u.outage + resyncs).Seconds()), int64(resyncs.Seconds())})
 	}
 	return u.p.write(u.cmd.OutOrStdout(), f, func(w io.Writer) { f.show(w, u.outage) })
 }

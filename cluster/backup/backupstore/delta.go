@@ -121,7 +121,7 @@ func newDeltaEncoder(open func() (*image, func() error, error), piece ManifestIm
 	if err != nil {
 		return nil, err
 	}
-	defer done()
+	defer func() { _ = done() }() // it was only read
 	for part := range i.l1 {
 		t, err := i.table(part)
 		if err != nil {
@@ -150,7 +150,7 @@ func (c *DeltaEncoder) Next(maxData int) (r Delta, err error) {
 	if err != nil {
 		return r, err
 	}
-	defer done()
+	defer func() { _ = done() }() // it was only read
 	first := c.At / ClusterBytes
 	for k := range min(int64(cmp.Or(len(c.lacks), MaxDeltaClusters)), clusters(c.bytes)-first) {
 		next, err := c.deltaCluster(i, first+k)

@@ -100,7 +100,7 @@ func (l Leftover) Files() (paths []string) {
 		if _, isVolume := volume.Of(path); err == nil && (isVolume || e.Type().IsRegular()) {
 			paths = append(paths, path)
 		}
-		return nil //nolint:nilerr // it may be removed meanwhile
+		return nil // it may be removed meanwhile
 	})
 	return paths
 }
