@@ -18,7 +18,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
@@ -178,11 +181,34 @@ func (r *fixtureRig) checkMirror(t *testing.T) {
 	}
 }
 
-// The next backup extends the release's chain, and reads only the block that has changed since.
+// repack copies the last backup of the release's chain to a new directory, as a packed one. No daemon reads a disk for it.
+func repack(t *testing.T, to string) {
+	keys, err := encryption.Parse(string(read(t, "recovery.key")))
+	noError(t, err, os.Mkdir(to, 0o700))
+	keys.Current = keys.Public()[0]
+	from, err := fsproxy.OpenLocal("backups")
+	noError(t, err)
+	defer from.Close()
+	last, err := backupstore.OpenBackup(from, "ledger", 0, keys)
+	noError(t, err)
+	defer last.Close()
+	dir, err := fsproxy.OpenLocal(to)
+	noError(t, err)
+	set, err := backupstore.Begin(dir, []string{"ledger-disk0"})
+	noError(t, err)
+	defer set.Close()
+	set.Pack(0)
+	noError(t, set.UseKeys(func() encryption.Keys { return keys }), set.Describe(*last.Description))
+	noError(t, set.Take(t.Context(), 0, last.Disks["disk0"], func(int64) {}))
+}
+
+// With the release's tracking, an incremental backup reads only the block that has changed since. The release's chain
+// can't be its base, so the next backup beside that chain is a full one.
 func (r *fixtureRig) checkTracking(t *testing.T) {
 	const log = "a/state/events.jsonl"
+	repack(t, "backups/packed")
 	old := len(read(t, log))
-	r.pollux(t, "a", "guest backup ledger --host a --to %s/backups", fixtureDir)
+	r.pollux(t, "a", "guest backup ledger --host a --to %s/backups/packed", fixtureDir)
 	var found [][]byte
 	r.await(t, "the backup's event", func() bool {
 		found = regexp.MustCompile(`"read_bytes":(\d+)`).FindSubmatch(read(t, log)[old:])
@@ -191,6 +217,11 @@ func (r *fixtureRig) checkTracking(t *testing.T) {
 	if n, _ := strconv.Atoi(string(found[1])); n != 64<<10 {
 		t.Errorf("the backup has read %d bytes", n)
 	}
+	r.pollux(t, "a", "guest restore ledger --host a --from %s/backups/packed --as copy --isolated --yes", fixtureDir)
+	if !bytes.Equal(read(t, "a/state/guests/copy/disk0.raw"), read(t, "a/state/guests/ledger/disk0.raw")) {
+		t.Error("the incremental backup differs from the disk")
+	}
+	r.pollux(t, "a", "guest backup ledger --host a --to %s/backups", fixtureDir)
 }
 
 func (r *fixtureRig) checkReflink(t *testing.T) {
