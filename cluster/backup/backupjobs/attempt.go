@@ -70,9 +70,6 @@ func (j *Jobs) wait(ctx context.Context, d due, why string) {
 	}
 }
 
-// hungAfter is how long a backup's target may not respond before a scheduled snapshot aborts the backup.
-const hungAfter = 30 * time.Second
-
 // obstacle returns why the attempt can't begin yet, or "".
 func (t *attempt) obstacle(ctx context.Context, now time.Time) string {
 	guest, snapshot := t.guest.Guest, t.jobKind.planKind != backupplan.PlanKind
@@ -80,8 +77,8 @@ func (t *attempt) obstacle(ctx context.Context, now time.Time) string {
 		return "a " + job.Kind + " of the guest is in progress"
 	}
 	if t.deps.Supervisors.BackupRunning(guest) { // its process makes one copy at a time
-		if snapshot && t.deps.DiskJobs.BackupStalled(guest) > hungAfter {
-			_ = t.deps.DiskJobs.StopBackup(ctx, guest, "schedule") // the next poll tries again
+		if snapshot {
+			_ = t.deps.DiskJobs.AbandonHungBackup(ctx, guest) // the next poll tries again
 		}
 		return "another backup or a snapshot of the guest is in progress"
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -81,6 +82,9 @@ func (d *Manager) BeginBackup(ctx context.Context, o BackupRequest) (BackupRun, 
 		if err = c.receive(ctx, t.hasSpace); err == nil && c.track {
 			d.RefreshTracking(o.Guest)
 		}
+		if err != nil && t.watched.abandoned.Load() {
+			err = errAbandoned
+		}
 		r.Capture = c.Capture
 		r.Number, r.Bytes = t.set.Made()
 		return r, err
@@ -89,7 +93,8 @@ func (d *Manager) BeginBackup(ctx context.Context, o BackupRequest) (BackupRun, 
 
 // backupTarget is the files of a backup in progress.
 type backupTarget struct {
-	set *backupstore.Set
+	set     *backupstore.Set
+	watched *watchedTarget
 	// hasSpace fails when the backup takes disk space that guests need.
 	hasSpace func() error
 	// cancel stops waiting for a hung file server. It must be called.
@@ -105,9 +110,9 @@ func (d *Manager) openTarget(ctx context.Context, o BackupRequest, a raftstate.A
 		cancel()
 		return t, fmt.Errorf("open the directory of the backup: %w", err)
 	}
-	t = backupTarget{hasSpace: func() error { return nil }, cancel: cancel}
-	if _, running := d.targets.LoadOrStore(o.Guest, dir); !running {
-		context.AfterFunc(session, func() { d.targets.CompareAndDelete(o.Guest, dir) })
+	t = backupTarget{watched: &watchedTarget{dir: dir}, hasSpace: func() error { return nil }, cancel: cancel}
+	if _, running := d.targets.LoadOrStore(o.Guest, t.watched); !running {
+		context.AfterFunc(session, func() { d.targets.CompareAndDelete(o.Guest, t.watched) })
 	}
 	if home := d.storageUnder(dir); home != "" {
 		t.hasSpace = func() error { return checkSpace(home) }
@@ -121,12 +126,26 @@ func (d *Manager) openTarget(ctx context.Context, o BackupRequest, a raftstate.A
 	return t, err
 }
 
-// BackupStalled returns how long a guest's backup on this host has been waiting for a response from its target.
-func (d *Manager) BackupStalled(guest string) time.Duration {
-	if dir, running := d.targets.Load(guest); running {
-		return dir.(fsproxy.Target).Stalled()
+// watchedTarget is the directory of a running backup, for AbandonHungBackup.
+type watchedTarget struct {
+	dir       fsproxy.Target
+	abandoned atomic.Bool
+}
+
+// hungAfter is how long a backup's target may not respond before a scheduled snapshot aborts the backup.
+const hungAfter = 30 * time.Second
+
+var errAbandoned = fmt.Errorf("its target has not responded for %v, and a scheduled snapshot was due", hungAfter)
+
+// AbandonHungBackup aborts a guest's backup on this host if its target hangs, to make way for a scheduled snapshot.
+func (d *Manager) AbandonHungBackup(ctx context.Context, guest string) error {
+	found, _ := d.targets.Load(guest)
+	t, running := found.(*watchedTarget)
+	if !running || t.dir.Stalled() <= hungAfter {
+		return nil
 	}
-	return 0
+	t.abandoned.Store(true)
+	return d.StopBackup(ctx, guest, "schedule")
 }
 
 // storageUnder returns a directory of the guests that is on the same file system, or "".

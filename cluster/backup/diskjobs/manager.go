@@ -167,7 +167,7 @@ type Manager struct {
 	mu      sync.Mutex
 	jobs    map[string]*job   // the last one of each guest
 	subjobs map[string]subjob // likewise
-	targets sync.Map          // the fsproxy.Target of each guest's running backup
+	targets sync.Map          // the *watchedTarget of each guest's running backup
 }
 
 // New returns a Manager that has resumed what an earlier daemon left unfinished. It must be called before any guest's
