@@ -88,6 +88,7 @@ func TestADaemonWithEverySectionFindsItsGuests(t *testing.T) {
 		"api_key_file":                  key,
 		"bridges":                       map[string]string{"lan": "br-lan"},
 		"storage":                       map[string]string{"bulk": filepath.Dir(file(volume.Marker))},
+		"s3":                            config.Buckets{"vault": {Endpoint: "https://" + freeAddress(t), Bucket: "pollux", CredentialsFile: file("credentials")}},
 		"drills.commands":               map[string][]string{"ready": {"/bin/true"}},
 		"firmware.code":                 file("OVMF_CODE_4M.fd"),
 		"firmware.vars":                 file("OVMF_VARS_4M.fd"),

@@ -64,7 +64,7 @@ func (p *app) upgradeRunCommand() *cobra.Command {
 	u := &rollingUpgrade{p: p}
 	cmd := &cobra.Command{
 		Use:   "run [MEMBER...]",
-		Short: "Run a rolling patch or upgrade of the members",
+		Short: "Run a rolling patch of the members",
 		Long: `For each member in turn, this waits until its guests are protected and their backups have finished, drains it, runs
 --hook or waits for you to press Enter, and ends the maintenance once the member is back. Afterwards it renews outdated
 guests, and returns guests to the hosts where they ran. Without arguments it takes all members, witnesses first.

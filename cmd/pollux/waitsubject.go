@@ -13,6 +13,7 @@ import (
 var clusterWaits = map[string]string{
 	"alert test":            "receiver {1} to accept the test message",
 	"backup plan run":       "the backup of {guest}",
+	"backup restore":        "the guests to be restored",
 	"cert renew":            "a host with the CA key to sign the certificate",
 	"encryption add-key":    "the hosts to store the key",
 	"encryption enable":     "the hosts to store the key",
