@@ -211,7 +211,7 @@ func TestPagesTellTheTruth(t *testing.T) {
 	ada.open("/search?q=incident+app")
 	ada.Until(`document.querySelector('.found a[href^="/incidents/"]')`)
 	ada.open("/reports")
-	ada.Until(`/^Uptime [\d.]+ %% in .* of downtime .* 1 incident$/.test(document.querySelector('h1').innerText)`)
+	ada.Until(`/^Uptime [\d.]+ %% in .* of downtime .* 1 incident; time with one copy: 0s planned, \S+ unplanned$/.test(document.querySelector('h1').innerText)`)
 	ada.inspect("report")
 	ada.Follow("Log out")
 	w.eventually("the logout is no task", func() bool {
