@@ -48,11 +48,12 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 	must(err)
 	defer os.RemoveAll(backups)
 
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	must(os.WriteFile(tokenFile, []byte("\ufeff"+admin.Token+"\r\n"), 0o600)) // as Notepad saves it
 	c := ansible.Install(t, "..", []string{
 		"POLLUX_API=w@" + freeAddress(t) + ",b@" + b.cfg.APIAddress, // the first one does not answer
-		"POLLUX_CA_FILE=" + filepath.Join(a.cfg.PKIDir(), "ca.crt"), "POLLUX_API_TOKEN_FILE=token", "VIEWER=" + viewer.Token,
+		"POLLUX_CA_FILE=" + filepath.Join(a.cfg.PKIDir(), "ca.crt"), "POLLUX_API_TOKEN_FILE=" + tokenFile, "VIEWER=" + viewer.Token,
 	}, admin.Token, "hunter2")
-	c.Write("token", "\ufeff"+admin.Token+"\r\n") // as Notepad saves it
 	c.Write("vars.yml", fmt.Sprintf("backups: %s\naddress_of_a: %s\nschedule: daily %s\n", backups, a.cfg.APIAddress, time.Now().UTC().Add(12*time.Hour).Format("15:04")))
 	other := t.TempDir()
 	_, _, err = pki.Found(other, "b")
