@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5" //nolint:gosec // S3 requires it for buckets with Object Lock
+	"crypto/md5" // S3 requires it for buckets with Object Lock
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -30,7 +30,7 @@ import (
 // session is the state that a directory shares with everything opened through it. Once a request has failed despite
 // retries, all later ones fail too, so nothing is decided on the basis of a missing answer.
 type session struct {
-	ctx     context.Context //nolint:containedctx // the interfaces of files have none
+	ctx     context.Context // the interfaces of files have none
 	failure atomic.Pointer[unavailable]
 	client  minio.Core
 	store   Store
@@ -173,7 +173,7 @@ func (s *session) put(key string, content []byte, retainUntil time.Time) error {
 	if !retainUntil.IsZero() {
 		options.Mode, options.RetainUntilDate = minio.Compliance, wholeSecond(retainUntil)
 	}
-	digest, sha := md5.Sum(content), ""               //nolint:gosec // see the import
+	digest, sha := md5.Sum(content), ""
 	if strings.HasPrefix(s.store.Endpoint, "http:") { // without TLS, the signature must cover the content
 		sum := sha256.Sum256(content)
 		sha = hex.EncodeToString(sum[:])
