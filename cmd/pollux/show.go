@@ -139,15 +139,15 @@ failure. NAME can also be the witness.`,
 
 // hostOf collects what is known about one member.
 func hostOf(name string, st *console.ClusterStatus, r *console.Readiness, all []console.Alarm) (*shownHost, error) {
-	i := slices.IndexFunc(st.Members, func(m console.Member) bool { return m.Name == name })
-	if i < 0 {
+	member := findMember(st, name)
+	if member == nil {
 		var known []string
 		for _, m := range st.Members {
 			known = append(known, m.Name)
 		}
 		return nil, fmt.Errorf("member %q not found; the cluster has %s", name, strings.Join(known, ", "))
 	}
-	s := &shownHost{Member: st.Members[i], Runs: []string{}, Holds: []string{}, Alarms: slices.DeleteFunc(slices.Clone(all), func(a console.Alarm) bool { return a.Host != name })}
+	s := &shownHost{Member: *member, Runs: []string{}, Holds: []string{}, Alarms: slices.DeleteFunc(slices.Clone(all), func(a console.Alarm) bool { return a.Host != name })}
 	for _, g := range st.Guests {
 		switch {
 		case name == g.Primary && health.IsDown(g.State):
