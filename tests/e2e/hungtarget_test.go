@@ -186,9 +186,6 @@ func TestScheduledSnapshotBesideAHungBackup(t *testing.T) {
 		_, _ = host.Command(t.Context(), "", "backup", "plan", "run", guest, "--wait", "1s") // it times out
 		await("the server to hang", servers[i].hung.Load)
 		pollux("guest", "snapshot", "schedule", guest, "--when", "every 6h", "--keep", "1d")
-		if guest == "alone" {
-			time.Sleep(30 * time.Second) // until the target counts as hung
-		}
 		await("a snapshot of "+guest, func() bool { return strings.Contains(pollux("guest", "snapshot", "list", guest), "planned-") })
 	}
 	await("the reason for the lost backup", func() bool {
