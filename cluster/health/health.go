@@ -131,6 +131,8 @@ type Host struct {
 	Obstacles []Reason
 	// Missing is why a disk file there is not the copy that the host has recorded.
 	Missing string
+	// Imported is true if it has an image for a guest in term 0.
+	Imported bool
 	// Inconsistent is set while its disk copy is inconsistent.
 	Inconsistent *Inconsistent
 }

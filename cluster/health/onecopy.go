@@ -26,7 +26,13 @@ func (f *Facts) diskCopy() *ipc.Preseed {
 // oneCopy returns why a guest that is meant to be stopped has current disks on only one host, or nil if it has two.
 func (f *Facts) oneCopy() *Reason {
 	a := f.Guest
-	if !a.HasOneCopy() || a.Desired == raftstate.DesiredRunning || a.IsTrial() {
+	if a.Desired == raftstate.DesiredRunning || a.IsTrial() || len(a.Spec.Hosts) < 2 {
+		return nil
+	}
+	if i := slices.IndexFunc(a.Spec.Hosts, func(host string) bool { return f.Hosts[host].Imported }); a.Term == 0 && i >= 0 {
+		return &Reason{Code: SingleCopy, Text: "only " + a.Spec.Hosts[i] + " has its imported disks", Remedy: fmt.Sprintf("once all are imported, run `pollux guest protect %s`", textfmt.Shell(a.Guest))}
+	}
+	if !a.HasOneCopy() {
 		return nil
 	}
 	c, pending := f.diskCopy(), a.CleanStop.Replica

@@ -198,7 +198,7 @@ func (h *reportCache) hosts(a raftstate.Assignment, voters []string, since time.
 			all[name] = health.Host{
 				Note: w.info.Notes[a.Guest], NoteSince: w.info.NotesSince[a.Guest], Forced: w.info.Forced[a.Guest], Stale: w.asked.Before(h.changes[a.Guest].at), LogFull: w.info.LogFull,
 				Obstacles: obstacles(a, w.info.SeenFrom(h.latestFor(a.Guest, a.Primary.Host).info, a)), ShuttingDown: w.info.ShuttingDown, Processes: w.processes[a.Guest], Inconsistent: w.info.Inconsistent[a.Guest],
-				Missing: w.info.Missing[a.Guest],
+				Missing: w.info.Missing[a.Guest], Imported: w.info.Imported[a.Guest],
 			}
 		} else if !h.last[name].Before(since) {
 			all[name] = health.Host{Stale: true} // it has reported only on other guests

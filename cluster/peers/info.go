@@ -60,6 +60,8 @@ type HostInfo struct {
 	Inconsistent map[string]*health.Inconsistent `json:"inconsistent,omitempty"`
 	// Missing holds, by guest, why a disk file here is not the recorded copy.
 	Missing map[string]string `json:"missing,omitempty"`
+	// Imported are the guests with an image here whose first copy has not begun.
+	Imported map[string]bool `json:"imported,omitempty"`
 	// NotesSince is when each note began.
 	NotesSince map[string]ipc.Timestamp `json:"notes_since,omitempty"`
 	Forced     map[string]string        `json:"forced,omitempty"`  // by guest, why it was forced off; kept until it starts again

@@ -41,7 +41,7 @@ func (h HostInfo) forGuests(guests []string) HostInfo {
 	h.Snapshots = slices.DeleteFunc(slices.Clone(h.Snapshots), func(s hostinfo.Snapshot) bool { return other(s.Guest) })
 	h.DiskJobs = slices.DeleteFunc(slices.Clone(h.DiskJobs), func(j hostinfo.DiskJob) bool { return other(j.Guest) && other(j.Of) })
 	h.Notes, h.NotesSince, h.Forced = only(h.Notes, guests), only(h.NotesSince, guests), only(h.Forced, guests)
-	h.Inconsistent, h.Missing = only(h.Inconsistent, guests), only(h.Missing, guests)
+	h.Inconsistent, h.Missing, h.Imported = only(h.Inconsistent, guests), only(h.Missing, guests), only(h.Imported, guests)
 	h.OldCopies, h.NICs = only(h.OldCopies, guests), only(h.NICs, guests)
 	h.Problems, h.Fencing, h.Certificate, h.AlarmsSince, h.FileSystems = nil, nil, nil, nil, nil
 	h.Tasks, h.AtShutdown = nil, nil
@@ -59,7 +59,7 @@ func only[V any](byGuest map[string]V, guests []string) map[string]V {
 // steady returns the part that determines guests' health and the choice of their replicas. It stays the same while
 // nothing happens.
 func (h HostInfo) steady() HostInfo {
-	s := HostInfo{Name: h.Name, Role: h.Role, Notes: h.Notes, NotesSince: h.NotesSince, Forced: h.Forced, Inconsistent: h.Inconsistent, Missing: h.Missing, ShuttingDown: h.ShuttingDown, LogFull: h.LogFull, Networks: h.Networks, NICs: h.NICs}
+	s := HostInfo{Name: h.Name, Role: h.Role, Notes: h.Notes, NotesSince: h.NotesSince, Forced: h.Forced, Inconsistent: h.Inconsistent, Missing: h.Missing, Imported: h.Imported, ShuttingDown: h.ShuttingDown, LogFull: h.LogFull, Networks: h.Networks, NICs: h.NICs}
 	for _, p := range h.Processes {
 		s.Processes = append(s.Processes, ProcessInfo{Guest: p.Guest, ProcessID: p.ProcessID, Address: p.Address, ExtraAddresses: p.ExtraAddresses, SupportsLockstep: p.SupportsLockstep, CPUBusy: p.CPUBusy, Health: p.Health, Patches: p.Patches, Bulk: p.Bulk, History: p.History, Queries: p.Queries, Mirrors: p.Mirrors, Status: p.Status.Steady()})
 	}

@@ -128,6 +128,9 @@ func (t *Responder) sample(age time.Duration) *snapshot {
 	for guest, why := range own.Missing {
 		now.guests[guest] += sum("missing", guest, why)
 	}
+	for guest := range own.Imported {
+		now.guests[guest] += sum("imported", guest)
+	}
 	for guest, nics := range own.NICs {
 		now.guests[guest] += sum("cards", guest, nics)
 	}

@@ -15,10 +15,10 @@ const BeginCopy Kind = "begin-copy"
 // firstEpoch is the epoch that both processes hold at a mirrored start: their equal disks.
 const firstEpoch Epoch = 1
 
-// WantsSecondDisk reports whether a stopped guest has data on its disks, and another host for it. A guest in term 0
-// has none yet: its disks are empty, or an operator is still importing them.
+// WantsSecondDisk reports whether a stopped guest's disks should be on another host too. In term 0 that waits for the
+// first start, because an operator may still be importing them.
 func (a Assignment) WantsSecondDisk() bool {
-	return a.Mode == Stopped && a.Term > 0 && len(a.Spec.Hosts) > 1 && a.Spec.HasWritableDisk()
+	return a.Mode == Stopped && (a.Term > 0 || a.Desired == DesiredRunning) && len(a.Spec.Hosts) > 1 && a.Spec.HasWritableDisk()
 }
 
 // HasOneCopy reports whether a guest that WantsSecondDisk has current disks on only one host.

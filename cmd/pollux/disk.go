@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
 )
 
@@ -70,6 +71,9 @@ func (p *app) diskJob(use, short, long string, args int, do func(cmd *cobra.Comm
 		Long:  long,
 		Args:  cobra.ExactArgs(args),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			for _, path := range args {
+				defer disks.Reserve(path)()
+			}
 			i, err := do(cmd, args)
 			return p.respond(cmd, i, err, func(w io.Writer) {
 				fmt.Fprintf(w, "%s: %s, %s (%d bytes), %s allocated\n", i.Path, i.Format, bytesText(i.SizeBytes), i.SizeBytes, bytesText(i.ActualBytes))

@@ -276,23 +276,39 @@ func workInProgress(g *console.Guest) string {
 
 // awaitIdle polls a guest until it has no workInProgress. If that outlasts a limit other than 0, the error has
 // CodeRefused, because nothing was changed.
-func awaitIdle(ctx context.Context, progress io.Writer, g *console.Guest, limit time.Duration, fetch func(context.Context, string) (*console.Guest, error)) (_ *console.Guest, err error) {
-	for began, said := time.Now(), ""; ; {
-		work := workInProgress(g)
+func awaitIdle(ctx context.Context, progress io.Writer, g *console.Guest, limit time.Duration, fetch func(context.Context, string) (*console.Guest, error)) (*console.Guest, error) {
+	name, fresh := g.Name, true
+	work, err := pollObstacle(ctx, limit, func() (_ string, err error) {
+		if !fresh {
+			if g, err = fetch(ctx, name); err != nil {
+				return "", err
+			}
+		}
+		fresh = false
+		return workInProgress(g), nil
+	}, func(work string) { fmt.Fprintf(progress, "%s: waiting for %s\n", textfmt.Text(name), textfmt.Text(work)) })
+	if work != "" {
+		return nil, console.Errorf(console.CodeRefused, "%s is still in progress after %v, and would be aborted", work, limit)
+	}
+	return g, err
+}
+
+// pollObstacle calls obstacle every second until that returns "" or an error, and announces each new obstacle. It
+// returns the one that remains after a limit other than 0.
+func pollObstacle(ctx context.Context, limit time.Duration, obstacle func() (string, error), announce func(string)) (string, error) {
+	for began, announced := time.Now(), ""; ; {
+		why, err := obstacle()
 		switch {
-		case work == "":
-			return g, nil
+		case err != nil || why == "":
+			return "", err
 		case limit != 0 && time.Since(began) >= limit:
-			return nil, console.Errorf(console.CodeRefused, "%s is still in progress after %v, and would be aborted", work, limit)
-		case work != said:
-			fmt.Fprintf(progress, "%s: waiting for %s\n", textfmt.Text(g.Name), textfmt.Text(work))
-			said = work
+			return why, nil
+		case why != announced:
+			announce(why)
+			announced = why
 		}
 		if !throttle.Sleep(ctx, time.Second) {
-			return nil, ctx.Err()
-		}
-		if g, err = fetch(ctx, g.Name); err != nil {
-			return nil, err
+			return "", ctx.Err()
 		}
 	}
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/textfmt"
-	"github.com/pollux-ha/pollux/internal/throttle"
 	"github.com/pollux-ha/pollux/storage/durable"
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
@@ -308,28 +307,20 @@ func rollingObstacle(s *console.ClusterStatus, name string, idle bool) string {
 }
 
 // await polls the status until obstacle returns "". The daemon that is asked may itself be restarting.
-func (u *rollingUpgrade) await(ctx context.Context, obstacle func(*console.ClusterStatus) string) (*console.ClusterStatus, error) {
-	for began, said := time.Now(), ""; ; {
-		why := "the daemon is not responding"
-		s, err := u.p.status(ctx)
-		if err == nil {
-			why = obstacle(s)
-		} else if exitCode(err) == exitForbidden {
-			return nil, err
+func (u *rollingUpgrade) await(ctx context.Context, obstacle func(*console.ClusterStatus) string) (s *console.ClusterStatus, err error) {
+	why, err := pollObstacle(ctx, u.limit, func() (_ string, err error) {
+		switch s, err = u.p.status(ctx); {
+		case err == nil:
+			return obstacle(s), nil
+		case exitCode(err) == exitForbidden:
+			return "", err
 		}
-		switch {
-		case why == "":
-			return s, nil
-		case u.limit != 0 && time.Since(began) >= u.limit:
-			return nil, console.Errorf(console.CodeTimeout, "after %v, %s", u.limit, why)
-		case why != said:
-			u.say("waiting: %s", why)
-			said = why
-		}
-		if !throttle.Sleep(ctx, time.Second) {
-			return nil, ctx.Err()
-		}
+		return "the daemon is not responding", nil
+	}, func(why string) { u.say("waiting: %s", why) })
+	if why != "" {
+		return nil, console.Errorf(console.CodeTimeout, "after %v, %s", u.limit, why)
 	}
+	return s, err
 }
 
 // work runs the hook, or waits for the administrator.

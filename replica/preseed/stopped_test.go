@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
@@ -74,6 +77,17 @@ func (h *host) replaceOutside() {
 	h.must(errors.Join(os.Rename(path, path+".old"), os.WriteFile(path, bytes.Repeat([]byte{7}, stoppedSize), 0o600), os.Chtimes(path, time.Time{}, time.Unix(1, 0))))
 }
 
+// awaitFileClock returns when the coarse clock that dates files has passed the time of the call.
+func awaitFileClock(t *testing.T) {
+	var now unix.Timespec
+	for called := time.Now().UnixNano(); now.Nano() <= called; runtime.Gosched() {
+		if err := unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now); err != nil {
+			t.Error(err)
+			return
+		}
+	}
+}
+
 func TestChangeFromOutsideVoidsTheCopy(t *testing.T) {
 	for name, change := range map[string]func(source, target *host){
 		"the source is replaced": func(a, _ *host) { a.replaceOutside() },
@@ -85,7 +99,7 @@ func TestChangeFromOutsideVoidsTheCopy(t *testing.T) {
 			a.restart() // with nothing to send, the change can't coincide with one of the target's writes
 			x := connectIn(a, b, 3)
 			x.between = sync.OnceValue(func() error {
-				time.Sleep(20 * time.Millisecond) // file times are coarse
+				awaitFileClock(t)
 				change(a, b)
 				return nil
 			})

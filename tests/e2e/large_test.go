@@ -42,8 +42,17 @@ var sparseDisks = strings.Fields(strings.Repeat("--disk size=13T ", 4) + "--disk
 
 // newLarge starts the guest on host a alone.
 func newLarge(t *testing.T, o demo.Options, dataBytes int64, create ...string) *large {
+	l := newEmptyLarge(t, o)
+	l.create(dataBytes, create...)
+	return l
+}
+
+func newEmptyLarge(t *testing.T, o demo.Options) *large {
 	o.NoGuest = true
-	l := &large{Stage: newStageWith(t, o), t: t, backups: t.TempDir()}
+	return &large{Stage: newStageWith(t, o), t: t, backups: t.TempDir()}
+}
+
+func (l *large) create(dataBytes int64, create ...string) {
 	l.must(os.MkdirAll(filepath.Dir(l.disk("a")), 0o700))
 	f, err := os.Create(l.disk("a"))
 	l.must(err)
@@ -53,7 +62,6 @@ func newLarge(t *testing.T, o demo.Options, dataBytes int64, create ...string) *
 	l.must(f.Sync())
 	l.guest("create", append([]string{"--hosts", "a", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--net", "bridge=lan",
 		"--cmdline", "ip=10.77.0.10/24 quiet=1", "--start", "--disk", fmt.Sprint("size=", 2*dataBytes)}, create...)...)
-	return l
 }
 
 func (l *large) must(err error) {

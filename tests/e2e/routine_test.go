@@ -2,11 +2,11 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tests/loopdev"
 	"github.com/pollux-ha/pollux/tools/demo"
 	"github.com/pollux-ha/pollux/tools/lincheck"
 	"github.com/pollux-ha/pollux/tools/testbed"
@@ -24,22 +25,27 @@ const (
 	routineRate = "100mbit" // of the replication link
 	// routineBytes of the guest's disk hold random data, which takes over 5 s to copy.
 	routineBytes = 64 << 20
-	// routineRoundsVariable is how often each operation is interrupted on each host.
-	routineRoundsVariable = "POLLUX_E2E_ROUTINE_ROUNDS"
 )
 
 // routine is a cluster with a throttled link, and a guest whose client counts across restarts.
 type routine struct {
 	*large
 	binary string
-	acked  atomic.Int64 // the highest count that the client has received
+	state  map[string]*loopdev.Volatile // by host; without one, a host's page cache survives a power cut
+	acked  atomic.Int64                 // the highest count that the client has received
 }
 
-func newRoutine(t *testing.T) *routine {
-	r := &routine{binary: filepath.Join(t.TempDir(), "pollux")}
+// newRoutine starts the guest on host a alone. The volatile hosts lose unflushed data with their power.
+func newRoutine(t *testing.T, volatile ...string) *routine {
+	r := &routine{binary: filepath.Join(t.TempDir(), "pollux"), state: map[string]*loopdev.Volatile{}}
 	r.large = &large{t: t}
 	r.install()
-	r.large = newLarge(t, demo.Options{Silence: 2 * time.Second, Binaries: map[string]string{"a": r.binary, "b": r.binary}}, routineBytes, "--restart-delay", "1s")
+	r.large = newEmptyLarge(t, demo.Options{Silence: 2 * time.Second, Binaries: map[string]string{"a": r.binary, "b": r.binary}})
+	for _, host := range volatile {
+		r.powerCycle(host, func() { r.state[host] = loopdev.MakeVolatile(t, r.Node(host).Config.StateDir, 4<<30) })
+		r.must(r.AwaitVoters(t.Context()))
+	}
+	r.create(routineBytes, "--restart-delay", "1s")
 	r.throttle("a")
 	r.throttle("b")
 	r.count()
@@ -179,6 +185,9 @@ func (r *routine) powerCycle(host string, meanwhile func()) {
 	r.t.Helper()
 	r.Ignore(host, true)
 	r.must(r.Node(host).PowerOff())
+	if state := r.state[host]; state != nil {
+		state.Cut()
+	}
 	meanwhile()
 	r.must(r.Node(host).Start())
 	r.throttle(host)
@@ -270,11 +279,11 @@ func TestImportedGuestGetsASecondCopy(t *testing.T) {
 	if !session(t) {
 		return
 	}
-	r := &routine{large: &large{Stage: newStageWith(t, demo.Options{NoGuest: true, Silence: 2 * time.Second}), t: t}}
+	r := &routine{large: newEmptyLarge(t, demo.Options{Silence: 2 * time.Second})}
 	image := append(make([]byte, 8<<20), strings.Repeat("imported", 1<<20)...)
 	r.must(os.MkdirAll(filepath.Dir(r.disk("b")), 0o700))
 	r.must(os.WriteFile(r.disk("b"), image, 0o600))
-	r.guest("create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "32M", "--net", "bridge=lan", "--cmdline", "ip=10.77.0.10/24 quiet=1", "--disk", "size=16M")
+	r.createOnBoth("16M")
 	r.until("the second copy", func(g *console.Guest) bool { return g.Assignment.SecondDisk() == "a" && len(g.Processes) == 0 })
 	r.must(os.RemoveAll(filepath.Dir(r.disk("b"))))
 	r.guest("start")
@@ -283,6 +292,63 @@ func TestImportedGuestGetsASecondCopy(t *testing.T) {
 	}
 	if got, err := os.ReadFile(r.disk("a")); err != nil || string(got[8<<20:]) != string(image[8<<20:]) {
 		t.Errorf("the image is lost: %v", err)
+	}
+}
+
+func (r *routine) createOnBoth(diskSize string) {
+	r.guest("create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "32M", "--net", "bridge=lan", "--cmdline", "ip=10.77.0.10/24 quiet=1", "--disk", "size="+diskSize)
+}
+
+// An image that is imported after the guest's creation raises the alarm too, and can be replaced while it is copied.
+func TestImportIntoAnExistingGuest(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	r := &routine{large: newEmptyLarge(t, demo.Options{Silence: 2 * time.Second})}
+	r.createOnBoth("16M")
+	importImage := func(seed byte) string {
+		path, image := filepath.Join(t.TempDir(), "image.raw"), make([]byte, 16<<20)
+		_, _ = rand.NewChaCha8([32]byte{seed}).Read(image)
+		r.must(errors.Join(os.WriteFile(path, image, 0o600), os.MkdirAll(filepath.Dir(r.disk("a")), 0o700)))
+		r.await("the import", func() bool { // a busy host may be slow to release the disk
+			_, err := r.Node("a").Command(t.Context(), "", "disk", "import", path, r.disk("a"), "--format", "raw", "--force")
+			return err == nil
+		})
+		return string(image)
+	}
+	importImage(1)
+	r.guest("set", "--memory", "48M") // otherwise its host looks only every two minutes
+	r.await("the alarm", func() bool { return strings.Contains(r.command("alarm", "list"), "only a has its imported disks") })
+
+	(&mirrored{large: r.large}).limitLink("b", "1mbit")
+	r.guest("protect", "--no-wait")
+	r.until("the copy", func(g *console.Guest) bool { return len(g.Processes) == 2 && g.Assignment.AwaitsCopy("b") })
+	want := importImage(2)
+	r.throttle("b")
+	r.twoCopies()
+	if got, err := os.ReadFile(r.disk("b")); err != nil || string(got) != want {
+		t.Errorf("the second copy is not that of the second image: %v", err)
+	}
+}
+
+// The first start is mirrored too, on files and on block devices.
+func TestFirstStartIsMirrored(t *testing.T) {
+	for _, medium := range []string{"file", "device"} {
+		t.Run(medium, func(t *testing.T) {
+			if !session(t) {
+				return
+			}
+			r := &routine{large: newEmptyLarge(t, demo.Options{Silence: 2 * time.Second})}
+			for _, host := range []string{"a", "b"} {
+				if medium == "device" {
+					r.must(errors.Join(os.MkdirAll(filepath.Dir(r.disk(host)), 0o700), os.Symlink(loopdev.New(t, 16<<20, 512), r.disk(host))))
+				}
+			}
+			r.createOnBoth("16M")
+			r.startsMirrored("First start", "start")
+			r.startsMirrored("Reboot", "reboot")
+			r.powerCycle(r.protected().Primary, r.count)
+		})
 	}
 }
 
@@ -306,74 +372,4 @@ func (r *routine) rollingUpgrade() {
 		r.t.Errorf("the hook ran for %q, the state file: %v, the guest: %+v", log, err, g)
 	}
 	r.count()
-}
-
-// A power cut during a routine operation loses no acknowledged write, and a guest with two copies does not need the
-// host to return.
-func TestRoutineOperationsWithPowerCuts(t *testing.T) {
-	if !session(t) {
-		return
-	}
-	seed, rounds := rand.Uint64(), 1
-	if n, err := strconv.Atoi(os.Getenv(routineRoundsVariable)); err == nil {
-		rounds = n
-	}
-	t.Logf("seed %d", seed)
-	dice := rand.New(rand.NewPCG(seed, 0))
-	r := newRoutine(t)
-	r.guest("hosts", "a,b")
-	stop := func() { r.guest("stop", "--yes"); r.twoCopies() }
-	for _, op := range []struct {
-		command string
-		prepare func()
-		oneCopy bool // for a moment, by the table
-	}{
-		{"start", stop, false},
-		{"reboot", func() {}, false},
-		{"resume", func() { r.guest("suspend"); r.twoCopies() }, false},
-		{"switchover", func() {}, false},
-		{"renew", r.upgrade, true},
-		{"start", func() { r.guest("stop", "--force", "--yes") }, true},
-	} {
-		r.protected()
-		op.prepare()
-		began := time.Now()
-		r.guest(op.command)
-		r.protected()
-		takes := time.Since(began)
-		for i := range 2 * rounds {
-			g := r.protected()
-			victim, delay := []string{g.Primary, g.Replica}[i%2], time.Duration(dice.Int64N(int64(takes)))
-			r.counting(func() {
-				op.prepare()
-				r.cutDuring(op.command, victim, delay, op.oneCopy)
-			})
-			r.count()
-		}
-	}
-}
-
-// cutDuring powers a host off after a delay into a command, and on again once the guest runs without it.
-func (r *routine) cutDuring(command, victim string, delay time.Duration, oneCopy bool) {
-	ctx, cancel := context.WithCancel(r.t.Context())
-	var operator sync.WaitGroup
-	operator.Go(func() { _, _ = r.Node("w").Command(ctx, "", "guest", command, largeGuest) }) // the cut may well make it fail
-	r.until("the command", func(g *console.Guest) bool { return g.Desired == raftstate.DesiredRunning })
-	time.Sleep(delay)
-	r.powerCycle(victim, func() {
-		cancel()
-		operator.Wait()
-		a := r.status().Assignment
-		r.t.Logf("%s: %s is cut after %v; the guest is %s on %s in term %d", command, victim, delay, a.ReportedMode(), a.Primary.Host, a.Term)
-		g := r.until("the guest to run without "+victim, func(g *console.Guest) bool {
-			a := &g.Assignment
-			needsVictim := a.Mode == raftstate.Solo && g.Primary == victim || a.HasOneCopy() && g.CurrentDisk == victim
-			return a.Mode == raftstate.Solo && g.Primary != victim && !a.Reboot || oneCopy && needsVictim
-		})
-		if g.Primary != victim && g.Assignment.Runs() {
-			before := r.acked.Load()
-			r.await("a reply without "+victim, func() bool { return r.acked.Load() > before })
-		}
-	})
-	r.protected()
 }

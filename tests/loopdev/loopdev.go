@@ -14,14 +14,26 @@ import (
 // New makes a block device of so many bytes with sectors of that size, which is gone after the test.
 func New(t testing.TB, bytes int64, sector uint32) string {
 	t.Helper()
-	file, err := os.Create(filepath.Join(t.TempDir(), "device"))
+	return attach(t, backingFile(t, bytes), sector)
+}
+
+func backingFile(t testing.TB, bytes int64) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "device")
+	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, bytes)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// attach returns a new loop device over a file.
+func attach(t testing.TB, backing string, sector uint32) string {
+	t.Helper()
+	file, err := os.OpenFile(backing, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	if err := file.Truncate(bytes); err != nil {
-		t.Fatal(err)
-	}
 	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
 	if err != nil {
 		t.Skipf("needs loop devices: %v", err)

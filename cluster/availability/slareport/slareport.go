@@ -373,7 +373,8 @@ func (r *Report) Table(w io.Writer) {
 }
 
 // SeenColumns names the columns that Seen fills, which come last in each CSV file.
-var SeenColumns = []string{"since", "until", "disputed_seconds", "disputes", "mirrored_seconds", "uptime_percent", "incidents"}
+var SeenColumns = []string{"since", "until", "disputed_seconds", "disputes", "mirrored_seconds", "uptime_percent", "incidents",
+	"one_copy_planned_seconds", "one_copy_unplanned_seconds"}
 
 // Seen returns the values of SeenColumns.
 func (r *Report) Seen(c availability.Coverage) []string {
@@ -394,7 +395,8 @@ func (r *Report) Seen(c availability.Coverage) []string {
 	for _, d := range c.Disputes {
 		who = append(who, fmt.Sprintf("%s (%s)", Who(d), Time(d.Seconds)))
 	}
-	return []string{clock(c.Since), clock(c.Until), strconv.FormatInt(c.DisputedSeconds, 10), strings.Join(who, "; "), strconv.FormatInt(c.MirroredSeconds, 10), uptime, incidents}
+	return []string{clock(c.Since), clock(c.Until), strconv.FormatInt(c.DisputedSeconds, 10), strings.Join(who, "; "), strconv.FormatInt(c.MirroredSeconds, 10), uptime, incidents,
+		strconv.FormatInt(c.OneCopyPlannedSeconds, 10), strconv.FormatInt(c.OneCopyUnplannedSeconds, 10)}
 }
 
 // CSV writes a line for each guest and cause, and one for each guest without any.

@@ -4,6 +4,7 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -162,14 +163,16 @@ func TestAGuestThatIsBeingStarted(t *testing.T) {
 func TestUptimeAndIncidentsAreInEveryFormat(t *testing.T) {
 	r := december(t)
 	r.Incidents = []incident.Incident{{Effects: []incident.Effect{{Guest: "ehr"}, {Guest: "ehr"}}}}
+	ehr := &r.Guests[slices.IndexFunc(r.Guests, func(c availability.Coverage) bool { return c.Guest == "ehr" })]
+	ehr.OneCopyPlannedSeconds, ehr.OneCopyUnplannedSeconds = 60, 7
 	var table, page strings.Builder
 	rows, err := json.Marshal(r.Rows())
 	if err = errors.Join(err, r.CSV(&table), r.HTML(&page)); err != nil {
 		t.Fatal(err)
 	}
 	for got, all := range map[string][]string{
-		table.String(): {",uptime_percent,incidents\n", ",99.999,1\n", ",100.000,0\n", ",,0\n"},
-		page.String():  {"Uptime 99.999 % in December 2026: 10s of downtime (1 guest), 1 incident."},
+		table.String(): {",uptime_percent,incidents,one_copy_planned_seconds,one_copy_unplanned_seconds\n", ",99.999,1,60,7\n", ",100.000,0,0,0\n", ",,0,0,0\n"},
+		page.String():  {"Uptime 99.999 % in December 2026: 10s of downtime (1 guest), 1 incident; time with one copy: 1m planned, 7s unplanned."},
 		string(rows):   {`"uptime_percent":99.999,`, `"incidents":1}`, `"incidents":0}`},
 	} {
 		for _, want := range all {
@@ -179,7 +182,7 @@ func TestUptimeAndIncidentsAreInEveryFormat(t *testing.T) {
 		}
 	}
 	r.IncidentWarnings = []string{"b is not responding"}
-	if r.Rows()[0].Incidents != nil || !strings.HasSuffix(r.Summary(), "at least 1 incident") {
+	if r.Rows()[0].Incidents != nil || !strings.Contains(r.Summary(), "at least 1 incident;") {
 		t.Errorf("an incomplete count is given as a fact: %s", r.Summary())
 	}
 }

@@ -83,6 +83,10 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 		worst.Previous = previous(dir, a.Spec)
 	}
 	worst.Modified = a.CleanStop.Term != 0 && worst.Term == a.CleanStop.Term && modified(dir, a.Spec)
+	if a.Term == 0 {
+		images, _ := Images(cfg, a.Guest, a.Spec) // a start or a copy reports the error
+		worst.Imported = len(images) > 0
+	}
 	return worst
 }
 

@@ -18,6 +18,9 @@ func (k *Supervisor) Missing() string {
 	return why
 }
 
+// Imported returns reconcile.Disk.Imported as of the last pass.
+func (k *Supervisor) Imported() bool { return k.imported.Load() }
+
 func (k *Supervisor) recordDisk(d reconcile.Disk) {
 	var i *health.Inconsistent
 	if d.State == "inconsistent" {
@@ -31,4 +34,5 @@ func (k *Supervisor) recordDisk(d reconcile.Disk) {
 		k.host.Records.Note(audit.Fault, k.Guest, k.last.Term, map[string]any{"what": "this host's disk copy is not current", "reason": d.Missing})
 	}
 	k.missing.Store(d.Missing)
+	k.imported.Store(d.Imported)
 }

@@ -16,8 +16,8 @@ import (
 const (
 	// maxCopies is how many stopped guests a host copies at once. Each needs a process on both hosts.
 	maxCopies = 4
-	// copyInterval is how often a guest that waits to be copied is checked. The first copy waits as long, because a
-	// stop is often followed by work on the disks, or by the replica's report that it has them.
+	// copyInterval is how often a guest that waits to be copied is checked. After a clean stop, the copy waits as
+	// long for the replica's report that it has the disks already.
 	copyInterval = 3 * time.Second
 	// copyTimeout is how long a copy may make no progress before it makes way for others. It is tried again after
 	// copyRetryDelay.
@@ -46,11 +46,12 @@ func (t *copyTurns) set(guest string, wanted bool) bool {
 
 // backgroundCopy is the state of copying a guest that stays stopped.
 type backgroundCopy struct {
-	wanted     bool
-	hurry      bool      // an operator has asked for it
-	due        time.Time // of the next attempt
-	progressAt time.Time // zero without a turn
-	bytes      int64     // at that time
+	wanted      bool
+	interrupted bool      // other work has the disks
+	hurry       bool      // an operator has asked for it
+	due         time.Time // of the next attempt
+	progressAt  time.Time // zero without a turn
+	bytes       int64     // at that time
 }
 
 // copyTurn computes reconcile.View.CopyTurn.
@@ -61,11 +62,12 @@ func (k *Supervisor) copyTurn(v reconcile.View, procs []*process.Process) bool {
 			k.SetNote("")
 			k.host.copyTurns.set(k.Guest, false)
 		}
-		*c = backgroundCopy{}
+		*c = backgroundCopy{interrupted: v.Held}
 		return false
 	}
 	sending := slices.ContainsFunc(v.Processes, func(o reconcile.Process) bool { return o.Copy != reconcile.NoCopy })
-	if !c.wanted && !sending && !hurry { // it is sending if an earlier daemon began
+	flushing := v.Guest.CleanStop.Replica.Incarnation != 0
+	if flushing && !c.wanted && !sending && !hurry { // it is sending if an earlier daemon began
 		c.due = now.Add(copyInterval)
 	}
 	c.wanted, c.hurry = true, false

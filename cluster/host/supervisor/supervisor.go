@@ -49,6 +49,7 @@ type Supervisor struct {
 
 	inconsistent atomic.Pointer[health.Inconsistent]
 	missing      atomic.Value // a string
+	imported     atomic.Bool
 
 	events chan any
 	done   chan struct{}
@@ -181,7 +182,7 @@ func (k *Supervisor) run(ctx context.Context) {
 // interval returns the time until the next pass if nothing wakes the supervisor earlier.
 func (k *Supervisor) interval() time.Duration {
 	switch {
-	case k.idle && k.copy.wanted:
+	case k.idle && (k.copy.wanted || k.copy.interrupted):
 		return copyInterval
 	case k.idle:
 		return idleInterval
@@ -402,7 +403,7 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 	}
 	v.Image = k.image(a) // after listing the processes: one that has exited has written its image by now
 	v.Image.Unknown = v.Image.Unknown || filesHeld
-	v.Held = filesHeld
+	v.Held = filesHeld || a.Desired != raftstate.DesiredRunning && a.HasOneCopy() && disks.Reserved(k.host.Config.GuestDir(k.Guest))
 	v.CopyTurn = k.copyTurn(v, procs)
 	p := reconcile.Decide(v)
 	if p.Boots() {

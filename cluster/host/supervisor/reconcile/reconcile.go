@@ -91,6 +91,8 @@ type Disk struct {
 	Recreated raftstate.Term
 	// Modified is true if a disk file was written after it got the marker of the guest's CleanStop.
 	Modified bool
+	// Imported is true if the guest is in term 0, and a disk file has data.
+	Imported bool
 	// Previous is the Unix time of the state to which a start rolls inconsistent disks back, or 0 if none was kept.
 	Previous int64
 }
