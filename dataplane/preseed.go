@@ -206,7 +206,11 @@ func (p *process) dialAny(ctx context.Context, to ipc.Peer) (_ net.Conn, failed 
 }
 
 func (p *process) addPreseedStatus(s *ipc.Status) {
-	defer func() { s.DisksUnchanged = s.Role == ipc.RoleWaiting && p.store.Unchanged() }() // last: a copy sets it before it is ready
+	defer func() { // last: a copy sets it before it is ready
+		if s.Role == ipc.RoleWaiting {
+			s.UnchangedSince = p.store.UnchangedSince()
+		}
+	}()
 	if err := p.roles.Side().PreseedSpaceError(); err != nil {
 		s.AheadFull = err.Error()
 	}

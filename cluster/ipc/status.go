@@ -105,9 +105,9 @@ type Status struct {
 	RecentBackups []BackupOutcome `json:"recent_backups,omitempty"`
 	Export        *Export         `json:"export,omitempty"` // the running export, or nil
 
-	// DisksUnchanged is true if the process has no role yet, and no other program can have written to its disks since
-	// they last equalled another copy.
-	DisksUnchanged bool `json:"disks_unchanged,omitempty"`
+	// UnchangedSince is the term in which the disks of a process without a role were last marked current, if no other
+	// program can have written to them since.
+	UnchangedSince raftstate.Term `json:"unchanged_since_term,omitempty"`
 	// Ahead is the disk copy that is made before a replica moves, or of a stopped guest, or nil. AheadFull is the error if
 	// this process had no space to receive such a copy.
 	Ahead     *Preseed `json:"ahead,omitempty"`

@@ -23,6 +23,23 @@ var ErrModified = errors.New("another program has written to the guest's disks: 
 // It does no I/O.
 func (s *Store) Unchanged() bool { return s.unchanged.Load() }
 
+// UnchangedSince returns the term of the disks' current markers if they are Unchanged, or 0. Two copies are equal only if
+// both have the marker of the same stop or copy: a primary that lost power before its marker may lack unflushed writes.
+func (s *Store) UnchangedSince() raftstate.Term {
+	if !s.Unchanged() {
+		return 0
+	}
+	return raftstate.Term(s.markedIn.Load())
+}
+
+func (s *Store) publishMarkers() {
+	m := diskstate.Worst(s.writableMarkers())
+	if m.State != diskstate.Current {
+		m.Term = 0
+	}
+	s.markedIn.Store(uint64(m.Term))
+}
+
 // changeTimes returns the ctimes of the disk files, which also change when a file is renamed or replaced.
 func (s *Store) changeTimes() (times []time.Time) {
 	for _, d := range s.all() {

@@ -107,6 +107,7 @@ type Store struct {
 	preseed atomic.Pointer[Preseed] // the newest one
 
 	unchanged atomic.Bool                 // see Unchanged
+	markedIn  atomic.Uint64               // the term of the markers if they are all current, or 0
 	copied    atomic.Bool                 // they are the source or target of a stopped guest's copy
 	modified  atomic.Pointer[[]time.Time] // the files' changeTimes, for CheckUnmodified
 
@@ -138,6 +139,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	}
 	s.unchanged.Store(!s.Base().IsZero())
 	s.modified.Store(new(s.changeTimes()))
+	s.publishMarkers()
 	return s, nil
 }
 
@@ -339,6 +341,7 @@ func (s *Store) writableMarkers() []diskstate.Marker {
 
 // setMarkers durably updates the markers. It runs on the worker. change returns false to leave a marker as it is.
 func (s *Store) setMarkers(change func(*diskstate.Marker) bool) error {
+	defer s.publishMarkers()
 	for i, d := range s.all() {
 		m := s.marks[i]
 		if d.ReadOnly || !change(&m) {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -265,13 +266,22 @@ func TestRoutineOperations(t *testing.T) {
 	r.must(f.Close())
 	r.guest("start")
 	r.protected()
+	if !bytes.HasPrefix(r.equalCopies()[routineBytes:], []byte("written offline")) {
+		t.Error("the write is lost")
+	}
+}
+
+// equalCopies stops the guest, checks that both hosts have the same first disk, and returns its content.
+func (r *routine) equalCopies() []byte {
+	r.t.Helper()
 	r.guest("stop", "--yes")
 	r.twoCopies()
 	a, errA := os.ReadFile(r.disk("a"))
 	b, errB := os.ReadFile(r.disk("b"))
-	if errA != nil || errB != nil || string(a) != string(b) || !strings.HasPrefix(string(a[routineBytes:]), "written offline") {
-		t.Errorf("the copies differ: %v, %v", errA, errB)
+	if r.must(errors.Join(errA, errB)); !bytes.Equal(a, b) {
+		r.t.Error("the copies differ")
 	}
+	return a
 }
 
 // An imported image gets its second copy by itself, which then replaces a first one that is lost.

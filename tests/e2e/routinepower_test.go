@@ -37,7 +37,10 @@ func (r *routine) operations() []operation {
 		{name: "stop", command: "guest stop --yes" + guest, stops: true},
 		{name: "suspend", command: "guest suspend" + guest, stops: true},
 		{name: "switchover", command: "guest switchover" + guest},
-		{name: "maintenance", command: "host maintenance on HOST", finish: func(host string) { r.command("host", "maintenance", "off", host) }},
+		{name: "maintenance", command: "host maintenance on HOST", finish: func(host string) {
+			r.command("host", "maintenance", "on", host) // the cut may have come first
+			r.command("host", "maintenance", "off", host)
+		}},
 		{name: "renewal", prepare: r.upgrade, command: "guest renew" + guest, oneCopy: true},
 		{name: "forced stop", command: "guest stop --force --yes" + guest, stops: true, oneCopy: true},
 		{name: "start after a forced stop", prepare: func() { r.guest("stop", "--force", "--yes") }, command: "guest start" + guest, oneCopy: true},
@@ -85,6 +88,8 @@ func TestRoutineOperationsWithPowerCuts(t *testing.T) {
 				r.cutDuring(op, command, []string{g.Primary, g.Replica}[i%2], time.Duration(random.Int64N(int64(takes))))
 			})
 		}
+		r.equalCopies()
+		r.guest("start")
 	}
 }
 

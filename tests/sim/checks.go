@@ -73,7 +73,9 @@ func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assign
 			w.fail(checkEntitled, "%s gives the guest to %s, which was not entitled (%s, replica %s)", cmd.Kind, short(after.Primary), before.Mode, short(before.Replica))
 		}
 	}
-	c.hasMemory()
+	if c.hasMemory(); after.StartsMirrored() {
+		c.mirroredStart(&after)
+	}
 	if after.Mode == raftstate.Protected && !c.holds(after.Replica).contains(promised(&after, c.frontier)) {
 		w.fail(checkOutput, "%s makes %s a replica that lacks what was seen outside: it holds %d, %d was seen", cmd.Kind, short(after.Replica), c.holds(after.Replica).number(), c.frontier.number())
 	}

@@ -45,7 +45,7 @@ var faultKinds = []faultKind{
 	{name: "start-forced", do: (*activeFault).forceStart, rare: 2, weight: 2},
 	{name: "stream-moves", do: (*activeFault).move},
 	{name: "replica-slow", do: (*activeFault).shed},
-	{name: "power-off", do: (*activeFault).powerOff, rare: 12, isOperation: true},
+	{name: "power-off", do: (*activeFault).powerOff, rare: 3, isOperation: true},
 	{name: "guest-killed", do: (*activeFault).killGuest, rare: 25, isOperation: true},
 	{name: "host-leaves", do: (*activeFault).hostLeaves, rare: 3, isOperation: true},
 	{name: "suspend", do: (*activeFault).suspend, rare: 5, isOperation: true},
@@ -449,10 +449,19 @@ func (t *activeFault) shed() bool {
 
 func (t *activeFault) powerOff() bool {
 	p := t.primary()
-	if p != nil {
-		p.powerOff()
+	if p == nil {
+		return false
 	}
-	return p != nil
+	p.powerOff()
+	if t.one(3) { // often between the Stop and the primary's last flush
+		t.w.after(t.upTo(8*time.Millisecond), func() {
+			if t.w.hostile && p.host.on {
+				t.off(p.host.node, t.outage())
+			}
+		})
+	}
+	t.w.after(t.upTo(time.Second), t.w.startStopped) // while the faults go on
+	return true
 }
 
 func (t *activeFault) killGuest() bool {

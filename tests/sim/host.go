@@ -39,8 +39,9 @@ type host struct {
 
 // remoteProcess is a process of the other host, as far as it is known here.
 type remoteProcess struct {
-	processID raftstate.ProcessID
-	role      ipc.Role
+	processID      raftstate.ProcessID
+	role           ipc.Role
+	unchangedSince raftstate.Term
 }
 
 func newHost(g *guest, n *node) *host {
@@ -85,7 +86,9 @@ func (h *host) ask(p *process, c raftstate.Command) {
 	if !h.on || !h.daemonUp || h.asking[c.ID] {
 		return
 	}
-	h.asking[c.ID] = true
+	if h.asking[c.ID] = true; c.Suspend { // as the supervisor's classifySuspend
+		c.SuspendEpoch, c.FinalEpoch = c.FinalEpoch, 0
+	}
 	life := h.life
 	h.w.raft.propose(h.node, c, func(v *raftstate.Verdict) {
 		if h.life != life {
@@ -188,7 +191,7 @@ func (h *host) reportRemoteProcess() {
 	}
 	var own []remoteProcess
 	for _, p := range h.procs {
-		own = append(own, remoteProcess{p.processID, p.role()})
+		own = append(own, remoteProcess{p.processID, p.role(), h.unchangedSince()})
 	}
 	delay := h.w.latency()
 	if h.w.disturbed(calmBusy, 6) {

@@ -36,6 +36,7 @@ type Mutant struct {
 	forgetsHarvest  bool               // takes pages that a failed capture has harvested for clean
 	forgetsFlight   bool               // takes pages that are on their way to the replica for its own
 	earlyImage      bool               // saves the last epoch that was captured before the suspend command
+	trustsStop      bool               // assumes that the last primary has flushed its disk at a clean stop
 	credulous       bool               // takes any word of a run for the frame that waits
 	runsOn          bool               // lets a run go on after the next epoch
 	forgetsPage     bool               // takes over without all that a run has written

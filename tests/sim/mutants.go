@@ -326,6 +326,7 @@ func (r *raft) edit(name string, change func(*raftstate.Assignment)) {
 func driverMutants() []*Mutant {
 	return []*Mutant{
 		{Name: "saves a suspended guest as it was before it stood still", earlyImage: true},
+		{Name: "starts mirrored from a disk that missed its last flush", trustsStop: true},
 		{Name: "resumes from any disk", staleDisk: true},
 		{Name: "reports processes as ended without checking", disclaimsLiving: true},
 		{Name: "writes the marker before the journal is on the disk", unflushed: true},

@@ -107,6 +107,9 @@ func (e *engine) begin(s start) {
 		e.p.machine.dirty, e.p.machine.unwatched = 0, 0
 		e.image = held{processID: s.assignment.Replica, whole: s.last, last: s.last, sum: s.sum}
 	}
+	if s.assignment.Mirrored {
+		e.mirror.memory = disksOnly
+	}
 	e.captured = e.p.machine.state
 	for _, f := range s.frames {
 		e.out.put(f)

@@ -42,6 +42,7 @@ type process struct {
 	w         *World
 	host      *host
 	processID raftstate.ProcessID
+	began     time.Duration
 	cold      bool // was started for a cold start
 	// accepts: at an operator's request it may start from a disk whose blocks are from different points in time.
 	accepts bool
@@ -74,7 +75,7 @@ type process struct {
 func newProcess(h *host, cold bool) *process {
 	w := h.w
 	w.incarnations++
-	p := &process{w: w, host: h, processID: raftstate.ProcessID{Host: h.name, Incarnation: w.incarnations}, cold: cold, alive: true}
+	p := &process{w: w, host: h, processID: raftstate.ProcessID{Host: h.name, Incarnation: w.incarnations}, began: w.now, cold: cold, alive: true}
 	h.disk.owner = p
 	w.processes[p.processID] = p
 	p.side = newSide(p)
@@ -245,6 +246,9 @@ func (p *process) role() ipc.Role {
 
 // begin makes this process the primary and runs its machine.
 func (p *process) begin(s start) {
+	if s.assignment.StartsMirrored() {
+		s.last = s.assignment.Base
+	}
 	p.last = s.last
 	e := newEngine(p)
 	p.engine = e

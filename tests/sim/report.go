@@ -26,7 +26,7 @@ type Budget struct {
 type Report struct {
 	Schedules, Events, Steps, Starts, Outputs, Healed int
 	Agreed, TakenFromRun                              int // of Outputs and of Starts
-	Restarts, LoneStarts                              int // of Starts
+	Restarts, LoneStarts, MirroredStarts              int // of Starts
 	NoFault, Short                                    int // schedules without any fault, or with fewer than ShortEvents events before all was well
 	Took                                              time.Duration
 	Lengths                                           [16]int // schedules by the power of two of these events
@@ -100,6 +100,7 @@ func (r *Report) add(w *World) bool {
 	r.Healed += s.Healed
 	r.Restarts += s.Restarts
 	r.LoneStarts += s.LoneStarts
+	r.MirroredStarts += s.MirroredStarts
 	r.Agreed += s.Agreed
 	r.TakenFromRun += s.TakenFromRun
 	for i, n := range s.Faults {
@@ -151,6 +152,7 @@ func (r *Report) merge(o *Report) {
 	r.Healed += o.Healed
 	r.Restarts += o.Restarts
 	r.LoneStarts += o.LoneStarts
+	r.MirroredStarts += o.MirroredStarts
 	r.Agreed += o.Agreed
 	r.TakenFromRun += o.TakenFromRun
 	r.NoFault += o.NoFault
@@ -174,7 +176,7 @@ func (r *Report) Print(out io.Writer) {
 	fmt.Fprintf(out, "%d schedules in %v: %d events (%d each), %d steps; guests began to run %d times, %d outputs were seen outside, %d damaged pages healed\n",
 		r.Schedules, r.Took.Round(time.Millisecond), r.Events, r.Events/n, r.Steps, r.Starts, r.Outputs, r.Healed)
 	fmt.Fprintf(out, "in lockstep: %d outputs left by agreement, %d guests went on from a run\n", r.Agreed, r.TakenFromRun)
-	fmt.Fprintf(out, "in mirror mode: %d restarts, %d starts without the mirror\n", r.Restarts, r.LoneStarts)
+	fmt.Fprintf(out, "in mirror mode: %d restarts, %d starts without the mirror; %d starts with a mirror\n", r.Restarts, r.LoneStarts, r.MirroredStarts)
 	fmt.Fprintf(out, "without any fault: %d; with fewer than %d events before all was well: %d\n", r.NoFault, ShortEvents, r.Short)
 	fmt.Fprintf(out, "the longest way back to protection: %v, %d steps (seed %d)\n", r.Slowest.Round(time.Millisecond), r.SlowestSteps, r.SlowestSeed)
 
@@ -206,6 +208,9 @@ func (r *Report) Never() []string {
 	var s []string
 	if r.Healed == 0 {
 		s = append(s, "healed page")
+	}
+	if r.MirroredStarts == 0 {
+		s = append(s, "start with a mirror")
 	}
 	if r.LoneStarts == 0 {
 		s = append(s, "start without the mirror")

@@ -212,7 +212,11 @@ func (s *side) do(a replicafsm.Action) {
 			s.activate(a, decided, done)
 		})
 	case replicafsm.BecomeReplica:
-		s.later(s.takeReplica)
+		if a.Assignment.StartsMirrored() {
+			s.later(func(done func()) { s.becomeMirror(a.Assignment, done) })
+		} else {
+			s.later(s.takeReplica)
+		}
 	case replicafsm.Save:
 		s.later(func(done func()) { s.save(a.Term, done) })
 	case replicafsm.End:
@@ -248,7 +252,7 @@ func (s *side) whenIdle(id replicafsm.Conn, fn func()) {
 }
 
 func (s *side) coldStart(a replicafsm.ColdStart, decided time.Duration, done func()) {
-	if s.p.resumes != 0 || a.Assignment.BaseTerm != 0 {
+	if s.p.resumes != 0 || !a.Assignment.Boots() {
 		s.resume(a.Assignment, decided, done)
 		return
 	}
@@ -367,16 +371,21 @@ func (s *side) end(a replicafsm.End, done func()) {
 	done()
 }
 
-// markCleanStop models the replica's part of the function of that name in dataplane/roles.
+// markCleanStop models the function of that name in dataplane/roles.
 func (s *side) markCleanStop() {
 	a, _ := s.core.Assignment()
 	acked, complete := s.core.Acked()
 	c, d := a.CleanStop, &s.p.host.disk
-	if c.Replica == s.p.processID && complete && acked == c.Epoch && s.image.epoch == c.Epoch && !d.broken && d.state != "inconsistent" {
+	switch {
+	case c.Term == 0 || d.broken || d.state == "inconsistent":
+		return
+	case c.Replica == s.p.processID && complete && acked == c.Epoch && s.image.epoch == c.Epoch:
 		d.holds, d.torn = s.image.state, false
-		d.flush(d.holds)
-		d.state, d.term = "current", c.Term
+	case s.p.engine == nil || a.Primary != s.p.processID:
+		return
 	}
+	d.flush(d.holds)
+	d.state, d.term = "current", c.Term
 }
 
 // notify passes a decision to the session that waits for it.

@@ -10,23 +10,24 @@ const maxFaultKinds = 40
 
 // Stats is what a schedule was like.
 type Stats struct {
-	Steps        int // things that happened: messages, timers, threads that came to something
-	Events       int // of those, what the decisions were given: events of the cores, commands of the Raft state
-	Troubled     int // of Events, those before all was well
-	Time         time.Duration
-	Faults       [maxFaultKinds]int // by kind
-	Faulty       bool               // there was a fault among them, not only operations
-	Starts       int                // a guest began to run
-	Outputs      int                // that were seen outside
-	Healed       int                // pages, with the replica's copy
-	Agreed       int                // of Outputs, those that left because a run had sent them too
-	TakenFromRun int                // of Starts, those from a run
-	Restarts     int                // of Starts, those on a mirror
-	LoneStarts   int                // committed starts without the mirror
-	Settled      time.Duration
-	SettledSteps int
-	Applied      map[raftstate.Kind]int
-	Reached      map[State]int
+	Steps          int // things that happened: messages, timers, threads that came to something
+	Events         int // of those, what the decisions were given: events of the cores, commands of the Raft state
+	Troubled       int // of Events, those before all was well
+	Time           time.Duration
+	Faults         [maxFaultKinds]int // by kind
+	Faulty         bool               // there was a fault among them, not only operations
+	Starts         int                // a guest began to run
+	Outputs        int                // that were seen outside
+	Healed         int                // pages, with the replica's copy
+	Agreed         int                // of Outputs, those that left because a run had sent them too
+	TakenFromRun   int                // of Starts, those from a run
+	Restarts       int                // of Starts, those on a mirror
+	MirroredStarts int                // committed starts that name a mirror
+	LoneStarts     int                // committed starts without the mirror
+	Settled        time.Duration
+	SettledSteps   int
+	Applied        map[raftstate.Kind]int
+	Reached        map[State]int
 }
 
 // State is a guest's state: its mode according to Raft, and the state of its processes on both hosts.

@@ -44,10 +44,14 @@ func (h *host) decide(a *raftstate.Assignment) reconcile.Steps {
 	v := reconcile.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, StartRequest: h.startRequest, Disk: reconcile.Disk{State: h.disk.state, Term: h.disk.term}}
 	h.seeImage(&v)
 	v.Booter = h.name // with two current disks both hosts race for the start
+	h.seePair(&v)
 	v.MirrorOverdue = h.mirrorOverdue(a)
 	m := h.w.mutant
 	if m.staleDisk && a.Desired == raftstate.DesiredRunning {
 		v.StartRequest = &reconcile.StartRequest{Loss: "all of it", Operator: "operator", Inconsistent: true}
+	}
+	if m.trustsStop {
+		v.Disk.Term = max(v.Disk.Term, h.unchangedSince())
 	}
 	if m.disclaimsLiving {
 		if steps := reconcile.Decide(v); len(steps.Propose) > 0 {
@@ -55,7 +59,10 @@ func (h *host) decide(a *raftstate.Assignment) reconcile.Steps {
 		}
 	}
 	for _, p := range h.procs {
-		v.Processes = append(v.Processes, reconcile.Process{ProcessID: p.processID, Ready: true, Cold: p.cold, Resumes: p.resumes, Loaded: p.loaded})
+		v.Processes = append(v.Processes, reconcile.Process{
+			ProcessID: p.processID, Ready: true, Cold: p.cold, Resumes: p.resumes, Loaded: p.loaded,
+			Pairs: true, UnchangedSince: h.unchangedSince(), Waited: (h.w.now - p.began) * delayScale / 2,
+		})
 	}
 	steps := reconcile.Decide(v)
 	if m.vain && a.Mode == raftstate.Protected && a.Primary.Host != h.name && a.IsGone(a.Replica) {

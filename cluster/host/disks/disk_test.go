@@ -105,7 +105,7 @@ func TestMarkersAreReadAsTheyAreWritten(t *testing.T) {
 func TestAddedDisk(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
-		a.Created = 7
+		a.Created, a.Term = 7, 7
 		a.Spec.Disks = []raftstate.DiskSpec{{SizeBytes: 4096}, {SizeBytes: 4096, Since: 8}}
 	})
 	dir := cfg.GuestDir("g")

@@ -460,7 +460,7 @@ func (k *Supervisor) processView(p *process.Process, a raftstate.Assignment, pre
 	loaded := s.Memory != nil && s.Memory.Read
 	return reconcile.Process{
 		Resumes: p.Resumes, Loaded: loaded,
-		Pairs: p.Supports(ipc.CapSecondCopy), Unchanged: s.DisksUnchanged, Copy: o.copyState(a, s), Waited: o.waited(p.Ready() && (p.Resumes == 0 || loaded)),
+		Pairs: p.Supports(ipc.CapSecondCopy), UnchangedSince: s.UnchangedSince, Copy: o.copyState(a, s), Waited: o.waited(p.Ready() && (p.Resumes == 0 || loaded)),
 		ProcessID: p.ProcessID, Ready: p.Ready() && (reported || a.Runs()), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
 		AddressChanged: k.addressChanged(p), Outdated: (a.Mode != raftstate.Protected || preseed) && (!suits || k.outdated(p)),
 	}

@@ -12,6 +12,13 @@ func (v View) hasCleanStop() bool {
 	return d.State == "current" && d.Term == v.Guest.CleanStop.Term && !d.Lost && !d.Modified
 }
 
+// missedCleanStop reports whether the last primary exited without its marker, and so may have lost unflushed writes.
+// A suspended guest's memory image decides instead which disks count.
+func (v View) missedCleanStop() bool {
+	a := v.Guest
+	return v.Disk.Term < a.CleanStop.Term && !v.isAlive(a.Primary) && !a.Suspended.Active()
+}
+
 // diskReports returns the commands that report on this host's disks after a clean stop.
 func (v View) diskReports() []raftstate.Command {
 	a, stop := v.Guest, v.Guest.CleanStop
@@ -26,7 +33,7 @@ func (v View) diskReports() []raftstate.Command {
 	case second && !stop.Synced && v.hasCleanStop():
 		c.Kind, c.By, c.MarkerTerm = raftstate.DiskSynced, stop.Replica, v.Disk.Term
 	case first && v.Disk.Modified, second && stop.Synced && !v.hasCleanStop():
-	case first && stop.Synced && v.StartBlocker() != "":
+	case first && stop.Synced && (v.StartBlocker() != "" || v.missedCleanStop()):
 		c.NoMarker = true
 	default:
 		return nil

@@ -27,6 +27,7 @@ func TestDecideAfterCleanStop(t *testing.T) {
 		{"b", "b", true, Disk{Lost: true}, "disk-changed false"},
 		{"b", "b", true, Disk{ReadError: "no descriptor"}, ""},
 		{"a", "a", true, modified, "disk-changed false"},
+		{"a", "a", true, Disk{State: "current", Term: 4}, "disk-changed true"},
 		{"a", "a", true, Disk{Lost: true}, "disk-changed true"},
 		{"a", "a", true, Disk{ReadError: "no such device"}, "disk-changed true"},
 		{"a", "a", false, Disk{ReadError: "no such device"}, ""},

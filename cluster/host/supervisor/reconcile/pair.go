@@ -22,8 +22,8 @@ type Pair struct {
 	Target string // has or gets the second copy; "" if no host can now, or there is nothing to do
 	// Remote is the new process on the other of the two hosts, or zero if none is known.
 	Remote ipc.Peer
-	// RemoteUnchanged is its ipc.Status.DisksUnchanged.
-	RemoteUnchanged bool
+	// RemoteUnchangedSince is its ipc.Status.UnchangedSince.
+	RemoteUnchangedSince raftstate.Term
 }
 
 // CopyState is the progress of the copy that a process sends in the guest's current term.
@@ -92,10 +92,10 @@ func (v View) addMirror(p *Steps, o Process) {
 	if equal || a.CleanStop.Replica.Incarnation != 0 && o.Copy == NoCopy {
 		wait = MirrorWait
 	}
-	switch {
-	case equal && o.Copy != Sending && o.Unchanged && pair.RemoteUnchanged:
+	switch unchanged := o.UnchangedSince == a.CleanStop.Term; {
+	case equal && o.Copy != Sending && unchanged && pair.RemoteUnchangedSince == a.CleanStop.Term:
 		p.Start.Mirror = pair.Remote.ProcessID
-	case equal && o.Copy == NoCopy && (!o.Unchanged || !pair.Remote.ProcessID.IsZero()): // only a resync can tell whether they are still equal
+	case equal && o.Copy == NoCopy && (!unchanged || !pair.Remote.ProcessID.IsZero()): // only a resync can tell whether they are still equal
 	case !equal && a.CanCopy() != "" && a.CleanStop.Term == 0:
 	case o.Waited < wait:
 		p.Start = nil

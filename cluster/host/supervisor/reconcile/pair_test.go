@@ -14,7 +14,7 @@ func TestPair(t *testing.T) {
 	begun := func(v *View) {
 		v.Guest.CleanStop = raftstate.CleanStop{Term: 5, Replica: raftstate.ProcessID{Host: "b"}}
 	}
-	alone := func(v *View) { v.Pair.Remote, v.Pair.RemoteUnchanged = ipc.Peer{}, false }
+	alone := func(v *View) { v.Pair.Remote, v.Pair.RemoteUnchangedSince = ipc.Peer{}, 0 }
 	stays := func(v *View) { v.Guest.Desired, v.CopyTurn = raftstate.DesiredStopped, true }
 	none := func(v *View) { v.Processes = nil }
 	target := func(v *View) { v.Host, v.Processes, v.Pair.Remote.ProcessID = "b", nil, onA }
@@ -27,8 +27,9 @@ func TestPair(t *testing.T) {
 		"the other host is down":     {changes{alone, func(v *View) { v.Pair.Target = "" }}, "solo"},
 		"its process is starting":    {changes{alone, func(v *View) { v.Processes[0].Waited = CopyWait }}, ""},
 		"it never does":              {changes{alone, func(v *View) { v.Processes[0].Waited = MirrorWait }}, "solo"},
-		"a disk here may differ":     {changes{func(v *View) { v.Processes[0].Unchanged = false }}, "solo"},
-		"a disk there may differ":    {changes{func(v *View) { v.Pair.RemoteUnchanged = false }}, "solo"},
+		"a disk here may differ":     {changes{func(v *View) { v.Processes[0].UnchangedSince = 0 }}, "solo"},
+		"a disk there may differ":    {changes{func(v *View) { v.Pair.RemoteUnchangedSince = 0 }}, "solo"},
+		"it lost power at the stop":  {changes{func(v *View) { v.Pair.RemoteUnchangedSince = 4 }}, "solo"},
 		"the copy's last step":       {changes{func(v *View) { v.Processes[0].Copy = Sending }}, ""},
 		"a loss is accepted":         {changes{func(v *View) { v.StartRequest = &StartRequest{Loss: "all"} }}, "solo"},
 		"one copy":                   {changes{oneCopy}, "begin-copy"},
@@ -47,8 +48,8 @@ func TestPair(t *testing.T) {
 		a.Mode, a.Term, a.CleanStop = raftstate.Stopped, 5, raftstate.CleanStop{Term: 5, Replica: raftstatetest.B1, Epoch: 9, Synced: true}
 		v := View{
 			Host: "a", Guest: a, Exists: true, Disk: Disk{State: "current", Term: 5}, Booter: "a",
-			Pair:      Pair{Source: "a", Target: "b", Remote: ipc.Peer{ProcessID: onB}, RemoteUnchanged: true},
-			Processes: []Process{{ProcessID: onA, Ready: true, Cold: true, Pairs: true, Unchanged: true}},
+			Pair:      Pair{Source: "a", Target: "b", Remote: ipc.Peer{ProcessID: onB}, RemoteUnchangedSince: 5},
+			Processes: []Process{{ProcessID: onA, Ready: true, Cold: true, Pairs: true, UnchangedSince: 5}},
 		}
 		for _, change := range c.changes {
 			change(&v)

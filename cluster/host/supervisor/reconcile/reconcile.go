@@ -62,11 +62,11 @@ type Process struct {
 	// being synchronized.
 	Outdated bool
 	// Resumes is the term of the suspension for which it was started, or 0. Loaded is true once it has read the image.
-	Resumes raftstate.Term
-	Loaded  bool
-	// Pairs is true if it has ipc.CapSecondCopy, and Unchanged is its ipc.Status.DisksUnchanged.
-	Pairs, Unchanged bool
-	Copy             CopyState
+	Resumes        raftstate.Term
+	Loaded         bool
+	Pairs          bool           // it has ipc.CapSecondCopy
+	UnchangedSince raftstate.Term // from its ipc.Status
+	Copy           CopyState
 	// Waited is how long it has been ready to start the guest.
 	Waited time.Duration
 }
