@@ -11,6 +11,15 @@ import (
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
+func TestJournalReopensWithLittleFreeSpace(t *testing.T) {
+	cfg := config(loopdev.Mount(t, "xfs", 400<<20))
+	cfg.JournalBytes = 256 << 20
+	if err := open(t, cfg).Close(); err != nil {
+		t.Fatal(err)
+	}
+	open(t, cfg)
+}
+
 // Direct and buffered writes overlap at random. The disk and the journal both end up as if they had been made in order.
 func TestParallelWritesKeepTheirOrder(t *testing.T) {
 	const size = 8 << 20

@@ -256,8 +256,9 @@ func (s *Store) openJournal(cfg Config, files []file, sameFiles bool) (*journal.
 	}
 	s.jfile = &journalFile{File: f}
 	s.jfile.direct.open(f)
-	// Allocate the journal now, so that reservations succeed on a full file system.
-	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil && err != unix.EOPNOTSUPP {
+	// Allocate the journal now, so that reservations succeed on a full file system. XFS wants free space even for a
+	// range that is allocated already.
+	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil && err != unix.EOPNOTSUPP && (err != unix.ENOSPC || !isAllocated(f, size)) {
 		return nil, fmt.Errorf("allocate %d bytes for the disk journal %s (free up disk space, or set journal_bytes lower): %w", size, cfg.Journal, err)
 	}
 	if err := f.Sync(); err != nil {
