@@ -51,7 +51,11 @@ func (f *Facts) oneCopy() *Reason {
 	case responding < 0:
 		r.Host, r.Text, r.Remedy = others[0], r.Text+": "+others[0]+" is not responding", "bring "+others[0]+" back"
 	case c != nil && c.Error != "":
-		r.Text += fmt.Sprintf("; the copy to %s fails: %s", c.To.Host, c.Error)
+		why := c.Error
+		if target := f.process(c.To); target != nil && target.Status != nil {
+			why = cmp.Or(target.Status.AheadFull, why)
+		}
+		r.Text += fmt.Sprintf("; the copy to %s fails: %s", c.To.Host, why)
 	case c != nil:
 		r.Text += fmt.Sprintf("; copying them to %s: %d %%", c.To.Host, min(99, c.Bytes/max(c.Of/100, 1)))
 	default:

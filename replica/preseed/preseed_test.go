@@ -40,7 +40,11 @@ type host struct {
 
 func newHost(t *testing.T, sizes ...int64) *host {
 	t.Helper()
-	dir := t.TempDir()
+	return newHostIn(t, t.TempDir(), sizes...)
+}
+
+func newHostIn(t *testing.T, dir string, sizes ...int64) *host {
+	t.Helper()
 	h := &host{t: t, cfg: store.Config{Guest: "g", Journal: filepath.Join(dir, "journal"), RegionBytes: region}}
 	for i, size := range sizes {
 		h.cfg.Disks = append(h.cfg.Disks, store.DiskConfig{Path: filepath.Join(dir, fmt.Sprintf("disk%d.raw", i)), Size: size})

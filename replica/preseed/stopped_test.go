@@ -13,6 +13,8 @@ import (
 
 	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
 const stoppedSize = 20 * chunk
@@ -68,6 +70,19 @@ func TestWriteFromOutsideToAStoppedGuest(t *testing.T) {
 	a.writeOutside()
 	if a.restart(); a.Unchanged() || trusted(a, b) != 0 {
 		t.Error("a write between the copy and the exit of its process is not noticed")
+	}
+}
+
+func TestCopyLeavesTheReserve(t *testing.T) {
+	const size = 64 << 20
+	dir := loopdev.Tmpfs(t, size)
+	a, b := newHost(t, size), newHostIn(t, dir, size)
+	a.write(0, 0, bytes.Repeat([]byte("data"), size/4))
+	a.restart()
+	x := connectIn(a, b, 3)
+	err := errors.Join(x.CopyStopped(3), x.end())
+	if left, _ := space.Of(dir); !errors.Is(err, store.ErrNoSpace) || left.FreeBytes < space.Reserve(size)*9/10 {
+		t.Errorf("%d bytes are free: %v", left.FreeBytes, err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/storage/blockfile"
+	"github.com/pollux-ha/pollux/storage/space"
 )
 
 // ErrClaimed means that a preseed may not write to the disks, because they are in use for something else.
@@ -58,13 +59,28 @@ func (a *Preseed) do(fn func() error) error {
 	return <-refusal
 }
 
-// Write overwrites a range. It returns ErrNoSpace if the file system is full.
+// checkReserve returns ErrNoSpace if a write would fill a hole with space that is reserved for running guests.
+func (d *Disk) checkReserve(w checkpoint.DiskWrite) error {
+	if d.device != nil || len(w.Data) == 0 {
+		return nil
+	}
+	b, err := space.OfFile(d.file)
+	if end := w.Offset + w.Len(); err == nil && b.Exhausted() != nil && !d.allocated() && blockfile.NextHole(d.file, w.Offset, end) < end {
+		return fmt.Errorf("%w: %w", ErrNoSpace, b.Exhausted())
+	}
+	return nil // if the free space is unknown, the write decides
+}
+
+// Write overwrites a range. It returns ErrNoSpace if the file system has only its reserve left.
 func (a *Preseed) Write(write checkpoint.DiskWrite) error {
 	writes, w := []checkpoint.DiskWrite{write}, a.s.w
 	if err := a.s.check(writes); err != nil {
 		return err
 	}
 	return a.do(func() error {
+		if err := a.s.all()[write.Disk].checkReserve(write); err != nil {
+			return err
+		}
 		if err := w.previous.save(writes); err != nil {
 			return err
 		}

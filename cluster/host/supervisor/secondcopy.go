@@ -80,7 +80,7 @@ func (k *Supervisor) copyTurn(v reconcile.View, procs []*process.Process) bool {
 		}
 	}
 	if !c.progressAt.IsZero() && now.Sub(c.progressAt) > copyTimeout {
-		k.SetNote(fmt.Sprintf("the copy made no progress for %v, and is tried again every %v: %s", copyTimeout, copyRetryDelay, problem))
+		k.SetNote(fmt.Sprintf("the copy made no progress for %v, and is tried again every %v: %s", copyTimeout, copyRetryDelay, cmp.Or(v.Pair.RemoteFull, problem)))
 		c.due = now.Add(copyRetryDelay)
 	}
 	if !k.host.copyTurns.set(k.Guest, !now.Before(c.due)) {

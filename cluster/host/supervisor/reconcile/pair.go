@@ -24,6 +24,8 @@ type Pair struct {
 	Remote ipc.Peer
 	// RemoteUnchangedSince is its ipc.Status.UnchangedSince.
 	RemoteUnchangedSince raftstate.Term
+	// RemoteFull is its ipc.Status.AheadFull.
+	RemoteFull string
 }
 
 // CopyState is the progress of the copy that a process sends in the guest's current term.
