@@ -89,7 +89,7 @@ func netConfig(n raftstate.NetSpec, t netio.Tap) (vmm.NetConfig, error) {
 func identity(cfg ipc.ProcessConfig) smbios.Identity {
 	i := smbios.Identity(cfg.Spec.Identity)
 	if i.UUID == "" {
-		i.UUID = ipc.MachineUUID(cfg.Cluster, cfg.Guest)
+		i.UUID = ipc.MachineUUID(cfg.Cluster, cfg.IdentitySeed())
 	}
 	return i
 }

@@ -70,7 +70,7 @@ func (p *process) balloon() *ipc.Balloon {
 // start from the current disk. A disk file that is replaced outside Pollux is not detected.
 func generation(cluster string, a raftstate.Assignment) (id legacy.GenerationID) {
 	h := sha256.New()
-	for _, s := range []string{"pollux vm generation", cluster, a.Guest} {
+	for _, s := range []string{"pollux vm generation", cluster, a.IdentitySeed()} {
 		h.Write(binary.LittleEndian.AppendUint32(nil, uint32(len(s))))
 		h.Write([]byte(s))
 	}

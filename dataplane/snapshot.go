@@ -46,7 +46,7 @@ func (s *snapshot) take(ctx context.Context, to []store.Target, o store.BackupOp
 	if err != nil {
 		return scanned, err
 	}
-	s.header.Identity = memimage.Identity{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
+	s.header.Identity = memimage.Identity{Guest: s.p.cfg.IdentitySeed(), MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
 	if before := o.Before; before != nil && !s.solo {
 		o.Before = func() error { // an export can take hours, and the snapshot must be dated after it
 			if err := s.awaitOtherFork(); err != nil {

@@ -73,7 +73,7 @@ func (p *process) imageIdentity(t raftstate.Term, check func() error) (memimage.
 	size := p.cfg.Spec.MemoryBytes
 	p.saved.set(&ipc.Memory{Of: size})
 	disks, err := p.store.Stamps(check)
-	return memimage.Identity{Guest: p.cfg.Guest, Term: t, MemoryBytes: size, Disks: disks}, func(bytes uint64) error {
+	return memimage.Identity{Guest: p.cfg.IdentitySeed(), Term: t, MemoryBytes: size, Disks: disks}, func(bytes uint64) error {
 		p.saved.set(&ipc.Memory{Bytes: bytes, Of: size})
 		return check()
 	}, err

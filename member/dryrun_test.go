@@ -180,7 +180,9 @@ func (d *dryRuns) guests(a *machine, dir string) {
 	d.refuses("revert", "g", `"snapshot":"one","confirm":"g"`)
 	d.once("delete-snapshot", "g", `"snapshot":"one"`)
 	d.refuses("move-disk", "off", `"disk":0,"storage":"missing"`)
-	d.once("DELETE /guests/{name}", "off", `"confirm":"off"`)
+	d.refuses("rename", "g", `"new_name":"h"`)
+	d.once("rename", "off", `"new_name":"renamed"`)
+	d.once("DELETE /guests/{name}", "renamed", `"confirm":"renamed"`)
 }
 
 func (d *dryRuns) members(a, b *machine) {

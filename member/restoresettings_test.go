@@ -24,7 +24,7 @@ import (
 const (
 	changesSpec     = "cdrom cpu hardware hosts"
 	storesNoSetting = "agent backup backup-adopt backup-run backup-stop balloon cancel clone console delete-snapshot discard-memory drill dump export export-point " +
-		"export-stop fault list-files move-disk protect read-files reboot renew reset restore resume revert scan-backups screen snapshot start stop stop-drill support suspend switchover"
+		"export-stop fault list-files move-disk protect read-files reboot rename renew reset restore resume revert scan-backups screen snapshot start stop stop-drill support suspend switchover"
 )
 
 func TestBackupsCarryAllSettings(t *testing.T) {

@@ -78,6 +78,7 @@ var table = map[string]Info{
 	"remove-backup-plan":               {Audit{"remove", "removed", "the backup plan of {guest}", Exception}, true, ""},
 	"remove-backup-policy":             {Audit{"remove", "removed", "the backup policy[ {policy}]", Exception}, true, ""},
 	"remove-site":                      {Audit{"remove", "removed", "a site[, {site}]", 0}, true, ""},
+	"rename":                           {Audit{"rename", "renamed", "{guest}[ to {new_name}]", Forwarded}, true, ""},
 	"renew":                            {Audit{"renew", "began to renew", "the processes of {guest}", 0}, false, "copy"},
 	"renew a user's token":             {Audit{"renew", "renewed", "the token of {name}", Users | Exception}, true, ""},
 	"renew the certificate":            {Audit{"renew", "renewed", "the certificate of {member}", 0}, true, ""},

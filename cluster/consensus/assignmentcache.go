@@ -11,8 +11,9 @@ import (
 // assignmentCache holds copies of the assignments for frequent readers. A log entry replaces only the copy for its own
 // guest, and the copies are immutable. The fsm's lock guards the cache.
 type assignmentCache struct {
-	all    guestList
-	byHost map[string]*guestList // the guests whose spec lists the host
+	all     guestList
+	byHost  map[string]*guestList // the guests whose spec lists the host
+	renamed guestList
 }
 
 // guestList is a list of assignments, sorted by name.
@@ -36,6 +37,11 @@ func (c *assignmentCache) set(guest string, a *raftstate.Assignment) {
 		for _, host := range old.Spec.Hosts {
 			c.byHost[host].set(guest, nil)
 		}
+	}
+	if a != nil && len(a.Former) > 0 {
+		c.renamed.set(guest, a)
+	} else {
+		c.renamed.set(guest, nil)
 	}
 	if a == nil {
 		return

@@ -186,6 +186,9 @@ func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 	if e.Command == nil {
 		return f.applyMembership(e, l.Index)
 	}
+	if e.Command.Kind == raftstate.Rename && e.Command.Renaming != nil {
+		return f.applyRename(*e.Command, l.Index)
+	}
 	f.mu.Lock()
 	before, _ := f.state.Guest(e.Command.Guest)
 	v := f.state.Apply(*e.Command, l.Index)
@@ -349,11 +352,14 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if f.membership.Floor > 1 {
 		f.onFloorRaised()
 	}
+	renamed := f.cache.renamed.sharedCopy()
 	f.mu.Unlock()
 	for _, a := range old.Guests() {
 		if _, ok := p.Guest(a.Guest); !ok {
 			f.onChange(a, false)
-			f.notifyDecision(Decision{Index: i.Index, Before: a})
+			if _, exists := findCreated(renamed, a.Created); !exists {
+				f.notifyDecision(Decision{Index: i.Index, Before: a})
+			}
 		}
 	}
 	for _, a := range p.Guests() {

@@ -123,7 +123,7 @@ func operationOf(e entry) (o Operation, ok bool) {
 // isOperatorCommand reports whether commands of kind k are operator requests, which any member may propose.
 func isOperatorCommand(k raftstate.Kind) bool {
 	switch k {
-	case raftstate.Create, raftstate.Delete, raftstate.SetDesired, raftstate.RestoreDisks, raftstate.Suspend, raftstate.Resume, raftstate.Discard:
+	case raftstate.Create, raftstate.Delete, raftstate.Rename, raftstate.SetDesired, raftstate.RestoreDisks, raftstate.Suspend, raftstate.Resume, raftstate.Discard:
 		return true
 	}
 	return k.IsSetting()

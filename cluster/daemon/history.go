@@ -4,11 +4,13 @@ import (
 	"github.com/pollux-ha/pollux/audit/seal"
 	"github.com/pollux-ha/pollux/cluster/events/history"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func (d *Daemon) newHistory() *history.History {
 	caveats := func() []string { return d.cosigner.Caveats() }
-	return history.New(history.Deps{Self: d.name, Own: d.events, Ask: d.peers.Ask, Copies: d.sealedEventLogs, Caveats: caveats, Others: func() (others []history.Member) {
+	aliases := func() raftstate.Aliases { return d.node.Aliases() }
+	return history.New(history.Deps{Self: d.name, Aliases: aliases, Own: d.events, Ask: d.peers.Ask, Copies: d.sealedEventLogs, Caveats: caveats, Others: func() (others []history.Member) {
 		members := d.node.Members()
 		if len(members) == 0 { // no cluster state has been applied since startup
 			members = d.node.Voters()

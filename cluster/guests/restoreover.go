@@ -82,7 +82,7 @@ func planOver(p *Plan, a raftstate.Assignment) error {
 // checkOwner refuses the backup of another guest with the same name, unless the operator has asked for it.
 func checkOwner(p *Plan, w RestoreOptions, a raftstate.Assignment, owner restorepoint.Owner) error {
 	switch d := p.Found.Description; {
-	case d == nil || p.From.Snapshot != "":
+	case d == nil || p.From.Snapshot != "" || p.From.FormerName != "":
 	case !owner.Owns(d.UUID, d.Capture):
 		other := fmt.Sprintf("the backup is of another guest named %s (UUID %s, this one has %s)", a.Guest, textfmt.Text(d.UUID), owner.UUID)
 		if !w.OtherGuest {

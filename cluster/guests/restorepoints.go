@@ -52,6 +52,9 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w RestoreOptions, a
 	}
 	if p.From = (diskjobs.Origin{Guest: w.From.Guest, Point: point.ID, Snapshot: point.Name, Salvage: w.From.Salvage}); point.Name == "" {
 		p.From.Directory, p.From.Backup = point.Directory, point.Number
+		if point.Guest != w.From.Guest {
+			p.From.FormerName = point.Guest
+		}
 	}
 	if w.Host != "" {
 		return []string{w.Host}, nil

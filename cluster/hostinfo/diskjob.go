@@ -85,9 +85,14 @@ type Snapshot struct {
 	// Reflink is true if its disks were cloned. SharedBytes is their data, which Bytes does not include.
 	Reflink     bool   `json:"reflink,omitempty"`
 	SharedBytes uint64 `json:"shared_bytes,omitempty"`
+	// FormerName is the guest's name at the time, which the files bear, if it is not Guest.
+	FormerName string `json:"former_name,omitempty"`
 	// Older is how many older scheduled snapshots of the guest on this host a status omits. The guest's snapshot list has all.
 	Older int `json:"older,omitempty"`
 }
+
+// FileName returns the guest's name in the snapshot's files.
+func (n Snapshot) FileName() string { return cmp.Or(n.FormerName, n.Guest) }
 
 // MaxKeep bounds the time after which a snapshot expires.
 const MaxKeep = 3660 * 24 * time.Hour

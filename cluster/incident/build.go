@@ -111,7 +111,8 @@ func (g *group) accepts(r *Record, window time.Duration) bool {
 
 // id returns the ID of an incident that begins with this record.
 func (r *Record) id() string {
-	k := r.identity()
+	logged := r.Of(cmp.Or(r.logged, r.Guest))
+	k := logged.identity()
 	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%s %d %d", k.name, k.term, r.At().Unix())))
 }
 

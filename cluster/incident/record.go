@@ -100,7 +100,16 @@ type Record struct {
 	Guest string
 	Term  raftstate.Term
 
-	event audit.Event // keeps its detail only if it is evidence
+	event  audit.Event // keeps its detail only if it is evidence
+	logged string      // the guest's name at the time, if that was another
+}
+
+// Of returns the record as one of a guest that has been renamed since. Its incident keeps its ID.
+func (r Record) Of(guest string) Record {
+	if guest != r.Guest {
+		r.logged, r.Guest, r.event.Guest = r.Guest, guest, guest
+	}
+	return r
 }
 
 // Read decodes an event. It returns false if the event is irrelevant or malformed.

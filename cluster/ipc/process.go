@@ -21,6 +21,7 @@ const ExitMessagePrefix = "pollux dataplane: "
 // writes it as JSON with mode 0600. Later changes arrive over the control socket.
 type ProcessConfig struct {
 	Guest string `json:"guest"`
+	Seed  string `json:"seed,omitempty"` // raftstate.Assignment.Seed
 	// ProcessID identifies this process by the host's name in the cluster and an incarnation chosen by the daemon. An
 	// incarnation is never reused.
 	ProcessID raftstate.ProcessID `json:"party"`

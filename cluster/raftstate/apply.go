@@ -14,6 +14,8 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		return s.create(cmd, index)
 	case Delete:
 		return s.delete(cmd, index)
+	case Rename:
+		return s.rename(cmd, index)
 	case QuarantineHost:
 		return s.quarantine(cmd, index)
 	case Readmit:

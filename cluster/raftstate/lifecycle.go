@@ -45,7 +45,7 @@ func (s *State) create(cmd Command, index uint64) Verdict {
 		return refuse("a guest can't be desired %q", cmd.Desired)
 	}
 	g := &guestRecord{Assignment: Assignment{
-		Guest: cmd.Guest, Mode: Stopped, Spec: cmd.Spec.Clone(), Desired: desired, Created: index,
+		Guest: cmd.Guest, Mode: Stopped, Spec: cmd.Spec.Clone(), Desired: desired, Created: index, Seed: s.newSeed(cmd.Guest, index),
 		CurrentDisk: DiskCopy{Host: cmd.Spec.Hosts[0]},
 	}}
 	if cmd.Restoration != nil {

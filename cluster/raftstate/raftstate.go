@@ -85,6 +85,10 @@ type Assignment struct {
 	Gone []ProcessID `json:"gone,omitempty"`
 	// Created is the Raft index of the guest's Create. It distinguishes the guest from a later one of the same name.
 	Created uint64 `json:"created"`
+	// Former lists the guest's earlier names, oldest first.
+	Former []FormerName `json:"former,omitempty" level:"6"`
+	// Seed is the IdentitySeed if that may differ from the name.
+	Seed string `json:"seed,omitempty" level:"6"`
 	// Rewound is the term of the last start from a disk copy that was not known to be current, or 0 if there was none.
 	// From that term on, the guest may be missing writes that it had acknowledged.
 	Rewound Term `json:"rewound,omitempty"`
@@ -373,6 +377,8 @@ func (k Kind) Level() int {
 		return 4
 	case BeginCopy:
 		return SecondCopyLevel
+	case Rename:
+		return RenameLevel
 	}
 	return max(1, settings[k].level)
 }
@@ -443,6 +449,8 @@ type Command struct {
 	Drive int   `json:"drive,omitempty" level:"3"`
 	// Restoration, with RestoreDisks or Create, describes the restored disks.
 	Restoration *Restoration `json:"restoration,omitempty" level:"3"`
+	// Renaming is for Rename.
+	Renaming *Renaming `json:"renaming,omitempty" level:"6"`
 	// Hardware, with SetHardware, is the change to make.
 	Hardware Hardware `json:"hardware,omitzero" level:"3"`
 	// Revision, with a setting, is the Assignment.Revision that the change is based on. Empty skips the check.

@@ -11,7 +11,7 @@ type State struct {
 	index  uint64
 	floor  Term // the highest term of any deleted guest; later guests start above it
 	guests map[string]*guestRecord
-	// recent holds the outcomes of the latest Create, Delete, QuarantineHost and Readmit commands, oldest first, so
+	// recent holds the outcomes of the latest Create, Delete, Rename, QuarantineHost and Readmit commands, oldest first, so
 	// that a late duplicate can't undo later commands, for example by bringing a deleted guest back.
 	recent      []outcome
 	quarantines []Quarantine // quarantined hosts, sorted by host and kind
@@ -71,6 +71,7 @@ func (s *State) Guests() []Assignment {
 func (a Assignment) Clone() Assignment {
 	a.Unproven = slices.Clone(a.Unproven)
 	a.Gone = slices.Clone(a.Gone)
+	a.Former = slices.Clone(a.Former)
 	a.Suspended, a.Waiting = a.Suspended.clone(), a.Waiting.clone()
 	a.Spec = a.Spec.Clone()
 	return a

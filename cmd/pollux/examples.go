@@ -82,6 +82,7 @@ var examples = map[string][]string{
 		"pollux guest create ehr --firmware uefi --memory 8G --cpus 4 --disk 100G --net lan --cdrom /srv/debian-12-netinst.iso --screen --start",
 		`pollux guest create ledger --hosts a,b --kernel builtin:ledger --memory 64M --disk size=256M --net bridge=lan --cmdline "ip=10.77.0.10/24" --start`,
 	},
+	"guest rename":          {"pollux guest rename ehr-test ehr"},
 	"guest delete":          {"pollux guest delete lab-7"},
 	"guest discard-memory":  {"pollux guest discard-memory ehr"},
 	"guest drill":           {"pollux guest drill ehr --address 10.0.0.5/24 --probe tcp:5432"},

@@ -17,7 +17,7 @@ import (
 func (p *app) guestCommand() *cobra.Command {
 	cmd := commandGroup("guest", "Create and manage guests (virtual machines)", "")
 	addGroup(cmd, "Inspect", p.guestListCommand(), p.guestShowCommand(), p.guestStatusCommand())
-	addGroup(cmd, "Create and delete", p.guestCreateCommand(), p.guestImportCommand(), p.guestCloneCommand(), p.guestDeleteCommand())
+	addGroup(cmd, "Create and delete", p.guestCreateCommand(), p.guestImportCommand(), p.guestCloneCommand(), p.guestRenameCommand(), p.guestDeleteCommand())
 	addGroup(cmd, "Power", p.guestStartCommand(), p.guestStopCommand(), p.guestRebootCommand(), p.guestResetCommand(),
 		p.guestSuspendCommand(), p.guestResumeCommand(), p.guestDiscardMemoryCommand())
 	addGroup(cmd, "Protection and placement", p.guestSwitchoverCommand(), p.guestProtectCommand(), p.guestDrillCommand(),
@@ -184,6 +184,31 @@ while the shutdown continues.`, &o, true,
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "time allowed for this shutdown before the guest is forced off (0: the daemon's default)")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
+}
+
+func (p *app) guestRenameCommand() *cobra.Command {
+	var o mutationFlags
+	cmd := &cobra.Command{
+		Use:   "rename NAME NEW-NAME",
+		Short: "Rename a stopped guest",
+		Long: `Its history, restore points, plans and start order follow it, and it keeps its UUID, MAC addresses and disk serial
+numbers. Existing backups keep their file names, and the next one is a full backup. The old name is free at once.`,
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			g, err := p.client().Rename(cmd.Context(), args[0], console.RenameRequest{NewName: args[1], Operator: operator(), DryRun: o.dryRun})
+			if err != nil {
+				return err
+			}
+			warn(cmd, g.Warnings)
+			return p.write(cmd.OutOrStdout(), g, func(w io.Writer) {
+				markDryRun(w, o.dryRun)
+				fmt.Fprintf(w, "guest %s renamed to %s\n", args[0], args[1])
+			})
+		},
+	}
+	o.flags(cmd, false)
+	return p.withOutput(cmd)
 }
 
 func (p *app) guestDeleteCommand() *cobra.Command {

@@ -75,6 +75,7 @@ var similarCommands = map[string]string{
 	"guest cdrom":           "virsh change-media, govc device.cdrom.insert",
 	"guest console":         "qm terminal",
 	"guest create":          "virsh define, virt-install, govc vm.create",
+	"guest rename":          "virsh domrename, qm set --name, govc object.rename",
 	"guest delete":          "virsh undefine, qm destroy, govc vm.destroy, govc vm.unregister",
 	"guest import":          "virt-v2v, qm importovf, govc import.ova",
 	"guest note":            "virsh desc",

@@ -110,6 +110,7 @@ var commandLines = map[string]string{
 
 	"guest cpu":             "ehr --cpu host",
 	"guest create":          "ehr --kernel builtin:ledger --hosts a,b",
+	"guest rename":          "ehr records",
 	"guest delete":          "ehr --yes",
 	"guest dump":            "ehr /srv/dump --dry-run",
 	"guest hosts":           "ehr a,b",

@@ -31,10 +31,11 @@ const (
 
 // attempt is one request for an operation. Only the request's goroutine uses it.
 type attempt struct {
-	op     *Declaration
-	trail  operations.Trail
-	origin origin.Origin
-	actor  string // empty if authentication failed, which is logged as an access event
+	renamed string // the new name of the guest in the route
+	op      *Declaration
+	trail   operations.Trail
+	origin  origin.Origin
+	actor   string // empty if authentication failed, which is logged as an access event
 	// Set once the request has been read.
 	name           string
 	dryRun, noWait bool
@@ -108,7 +109,7 @@ func (a *attempt) outcome(err *console.Error, gone bool) string {
 // subject returns the guest that a request names, and details about any other target.
 func (a *attempt) subject(r *http.Request) (guest string, detail map[string]any) {
 	detail = map[string]any{"what": a.op.Name}
-	key, name := "name", cmp.Or(r.PathValue("name"), a.name)
+	key, name := "name", cmp.Or(a.renamed, r.PathValue("name"), a.name)
 	switch path := strings.TrimPrefix(r.URL.Path, "/api/v1/"); {
 	case strings.HasPrefix(path, "guests") && raftstate.ValidGuestName(name):
 		return name, detail

@@ -16,7 +16,7 @@ var replacesNothing = map[string]string{
 		/guests/{name}/balloon /guests/{name}/cancel /guests/{name}/console /guests/{name}/delete-snapshot /guests/{name}/discard-memory
 		/guests/{name}/drill /guests/{name}/dump /guests/{name}/export /guests/{name}/export-point /guests/{name}/export-stop /guests/{name}/fault
 		/guests/{name}/list-files /guests/{name}/move-disk /guests/{name}/protect /guests/{name}/read-files /guests/{name}/reboot /guests/{name}/renew
-		/guests/{name}/reset /guests/{name}/restore /guests/{name}/resume /guests/{name}/revert /guests/{name}/screen /guests/{name}/start
+		/guests/{name}/rename /guests/{name}/reset /guests/{name}/restore /guests/{name}/resume /guests/{name}/revert /guests/{name}/screen /guests/{name}/start
 		/guests/{name}/stop /guests/{name}/stop-drill /guests/{name}/support /guests/{name}/suspend /guests/{name}/switchover
 		/fence/test /host-shutdown /members/{name}/forget-storage /members/{name}/link /members/{name}/purge-storage /members/{name}/replace
 		/members/{name}/purge-deleted /members/{name}/reset /members/{name}/survey /receivers/{name}/test /seals/archive /sites/{name}/takeover /tasks/{id}/stop /trials`,

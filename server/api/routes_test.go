@@ -49,6 +49,7 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/suspend":            "operator administrator",
 	"POST /api/v1/guests/{name}/resume":             "operator administrator",
 	"POST /api/v1/guests/{name}/discard-memory":     "operator administrator",
+	"POST /api/v1/guests/{name}/rename":             "administrator",
 	"POST /api/v1/guests/{name}/reboot":             "operator administrator",
 	"GET /api/v1/networks":                          "viewer auditor operator administrator",
 	"POST /api/v1/guests/{name}/reset":              "operator administrator",

@@ -42,7 +42,7 @@ var seen = map[string]string{
 		backupplan.Plan: Directory Host When Zone
 		backupplan.RetentionEffect: Warnings
 		backupplan.Running: Host
-		backupplan.StoredGuest: Name StartAfter
+		backupplan.StoredGuest: FormerNames Name StartAfter UUID
 		console.StoredGuests: Warnings
 		backupplan.Status: Policy Undeleted Waiting
 		backupplan.Policy: ExceptTag Name Tag
@@ -121,7 +121,8 @@ var seen = map[string]string{
 		ipc.Sync: Stage To
 		ipc.SwitchFrames: Protocol
 		ipc.Address: Address
-		raftstate.Assignment: Desired Guest Halted Mode
+		raftstate.Assignment: Desired Guest Halted Mode Seed
+		raftstate.FormerName: Name
 		raftstate.NICConnectionChange: Bridge Cable
 		raftstate.CDROM: Bus Medium
 		raftstate.Disc: Medium
@@ -152,7 +153,7 @@ var seen = map[string]string{
 		hostinfo.Volume: Path
 		hostinfo.GuestStorage: Guest
 		hostinfo.LostRange: Disk
-		hostinfo.Snapshot: Guest Host Name NotFrozen Note State
+		hostinfo.Snapshot: FormerName Guest Host Name NotFrozen Note State
 		raftstate.Suspension: Hosts ResumeOn
 		hostinfo.FenceDevice: Action Agent Host Power
 		hostinfo.Fencing: When

@@ -9,13 +9,18 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/events/history"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // dated is a decoded event.
-type dated interface{ At() time.Time }
+type record[R any] interface {
+	At() time.Time
+	// Of returns the record with its guest's current name.
+	Of(guest string) R
+}
 
 // Journal caches selected records from the event logs of all members, and fetches only new ones.
-type Journal[R dated] struct {
+type Journal[R record[R]] struct {
 	query   history.Query
 	period  time.Duration // how far back it goes; 0: as far as query.Newest allows
 	noun    string        // names the records in warnings
@@ -25,12 +30,13 @@ type Journal[R dated] struct {
 
 	records []R               // sorted by time; copy on write
 	through map[string]uint64 // by log
+	aliases raftstate.Aliases // under which the records were read
 	missing []string
 	version int // counts the reads that found something
 	readAt  time.Time
 }
 
-func newJournal[R dated](h *history.History, q history.Query, period time.Duration, noun string, decode func(audit.Event) (R, bool)) *Journal[R] {
+func newJournal[R record[R]](h *history.History, q history.Query, period time.Duration, noun string, decode func(audit.Event) (R, bool)) *Journal[R] {
 	return &Journal[R]{query: q, period: period, noun: noun, decode: decode, history: h, lock: make(chan struct{}, 1), through: map[string]uint64{}}
 }
 
@@ -51,6 +57,9 @@ func (j *Journal[R]) Records(ctx context.Context, age time.Duration) (records []
 
 func (j *Journal[R]) read(ctx context.Context) error {
 	now, q := time.Now(), j.query
+	if aliases := j.history.Aliases(); !slices.Equal(aliases, j.aliases) {
+		j.aliases, j.records, j.through = aliases, nil, map[string]uint64{}
+	}
 	if q.After = maps.Clone(j.through); j.period > 0 {
 		q.Since = now.Add(-j.period)
 	}
@@ -62,7 +71,7 @@ func (j *Journal[R]) read(ctx context.Context) error {
 	whole := logs.Each(ctx, func(line []byte) bool {
 		if e, err := audit.ParseLine(line); err == nil {
 			if r, is := j.decode(e); is {
-				added = append(added, r)
+				added = append(added, r.Of(j.aliases.Current(e.Guest, e.Time.UnixMilli())))
 			}
 		}
 		return true

@@ -40,6 +40,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/resume":          doneTo("asleep", "resume", nil),
 	"POST /api/v1/guests/{name}/discard-memory":  doneTo("asleep", "discard-memory", url.Values{"name": {"asleep"}}),
 	"POST /api/v1/guests/{name}/reboot":          doneTo("ehr-web", "reboot", url.Values{"name": {"ehr-web"}}),
+	"POST /api/v1/guests/{name}/rename":          doneTo("reports", "rename", url.Values{"new_name": {"statistics"}}),
 	"POST /api/v1/guests/{name}/reset":           doneTo("ehr-web", "reset", url.Values{"name": {"ehr-web"}}),
 	"POST /api/v1/guests/{name}/dump":            doneTo("crashed", "dump", url.Values{"path": {"/srv/dump"}}),
 	"POST /api/v1/guests/{name}/fault":           doneTo("ehr-web", "fault", url.Values{"name": {"ehr-web"}}),

@@ -191,6 +191,12 @@ var baseActions = []action[*console.Guest]{
 			return "Discards: " + strings.Join(append(g.Assignment.AfterHotplug().PendingChanges(admission.Size), g.Assignment.PendingHotplugs(admission.Size)...), ", ")
 		},
 		call: constant(api.SetHardware, console.SetHardwareRequest{Hardware: raftstate.Hardware{TakeBack: true}})},
+	{ID: "rename", requires: "a stopped guest", Group: upkeepGroup, gone: true, Title: "Rename", applies: stopped,
+		Notice: "Gives %[1]s another name. Its history, restore points, plans and start order follow it. Its UUID and MAC addresses stay.",
+		Fields: []guestField{{Name: "new_name", Label: "New name", Help: "Lower-case letters, digits and hyphens", Must: true}},
+		call: bind(api.RenameGuest, func(_ *console.Guest, q *formValues) console.RenameRequest {
+			return console.RenameRequest{NewName: q.text("new_name")}
+		})},
 	{ID: "delete", requires: "a stopped or suspended guest", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "Deletes %[1]s. Its disks are moved to deleted/ on each host, not erased. Saved memory is erased.",
 		applies: func(g *console.Guest) bool { return health.IsInactive(g.State) }, call: bind(api.DeleteGuest, func(g *console.Guest, _ *formValues) console.DeleteRequest {
 			return console.DeleteRequest{Confirm: g.Name}

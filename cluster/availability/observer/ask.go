@@ -140,8 +140,12 @@ func (c *Availability) History(ctx context.Context, from, to time.Time, guest st
 	case <-ctx.Done():
 		return nil, fmt.Errorf("query the members' availability history: %w", ctx.Err())
 	}
+	aliases := c.Logs.Aliases()
+	if aliases.Involve(guest) {
+		guest = ""
+	}
 	// Truncate the times, so that repeated queries up to "now" hit the cache.
-	key := fmt.Sprint(from.Truncate(time.Minute).Unix(), to.Truncate(time.Minute).Unix(), guest)
+	key := fmt.Sprint(from.Truncate(time.Minute).Unix(), to.Truncate(time.Minute).Unix(), guest, aliases)
 	for k, v := range c.cache.entries {
 		if c.Boot()-v.at > cacheTTL || len(c.cache.entries) >= maxCacheEntries && k != key {
 			delete(c.cache.entries, k)
@@ -209,5 +213,14 @@ func (c *Availability) queryAll(ctx context.Context, q query) (*availability.His
 		}
 	}
 	records = append(records, availability.Record{Member: c.Host, Entries: parse(lines), Until: until})
+	aliases := c.Logs.Aliases()
+	for _, r := range records {
+		for i, e := range r.Entries {
+			if o := e.Observation; o != nil && aliases.Involve(o.Guest) {
+				r.Entries[i].Observation = new(*o)
+				r.Entries[i].Observation.Guest = aliases.Current(o.Guest, o.At.UnixMilli())
+			}
+		}
+	}
 	return availability.Join(records), nil
 }

@@ -45,7 +45,11 @@ func (c *Availability) evidenceOf(ctx context.Context, member, guest string, unt
 				yield(audit.Event{}, err)
 				return
 			}
-			logs.Events(ctx)(yield)
+			aliases := c.Logs.Aliases()
+			logs.Events(ctx)(func(e audit.Event, err error) bool {
+				e.Guest = aliases.Current(e.Guest, e.Time.UnixMilli())
+				return yield(e, err)
+			})
 			for _, l := range logs.End().Logs {
 				if remark := provenance(l, member, c.Host); remark != "" && !slices.Contains(remarks, remark) {
 					remarks = append(remarks, remark)

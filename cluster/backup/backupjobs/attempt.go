@@ -203,7 +203,7 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		broken := t.brokenFolders(all)
 		if t.plan.Continues(series(all)) {
 			last := all[len(all)-1]
-			if t.plan.Made(last.Name) && (!full || last.Backups == 0) && (last.Newest == 0 || last.Packed == t.packs()) && !slices.Contains(broken, last.Name) && !f.KeyChanged(last.Name) && !f.Blocked(last.Name) {
+			if backupstore.GuestOf(last.Name) == t.guest.Guest && t.plan.Made(last.Name) && (!full || last.Backups == 0) && (last.Newest == 0 || last.Packed == t.packs()) && !slices.Contains(broken, last.Name) && !f.KeyChanged(last.Name) && !f.Blocked(last.Name) {
 				return last.Name, nil
 			}
 		}
@@ -279,7 +279,7 @@ func inFolders[T any](ctx context.Context, t *attempt, do func(backupstore.Folde
 			return none, err
 		}
 		defer dir.Close()
-		return do(backupstore.Folders{Dir: dir, Keys: t.deps.Keyring.Keys(), Owner: backupstore.Owner{Cluster: t.deps.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
+		return do(backupstore.Folders{Dir: dir, Keys: t.deps.Keyring.Keys(), FormerNames: t.guest.FormerNames(), Owner: backupstore.Owner{Cluster: t.deps.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
 	})
 }
 

@@ -28,7 +28,7 @@ type cut struct {
 }
 
 func (t *attempt) deletion(c cut) retention.Deletion {
-	return retention.Deletion{Guest: t.guest.Guest, Directory: filepath.Join(t.plan.Directory, c.Name), After: c.after, Only: c.only, Points: c.Backups}
+	return retention.Deletion{Guest: t.guest.Guest, FormerName: backupstore.GuestOf(c.Name), Directory: filepath.Join(t.plan.Directory, c.Name), After: c.after, Only: c.only, Points: c.Backups}
 }
 
 // remove logs a cut and then performs it, so that the event log explains every deletion.

@@ -201,5 +201,5 @@ func (j *Jobs) StoredGuests(ctx context.Context, dir string) (guests []backuppla
 	if slices.Sort(warnings); len(warnings) == len(requests) {
 		return nil, nil, errdefs.Errorf("%s", cmp.Or(strings.Join(warnings, "; "), "the cluster has no host"))
 	}
-	return backupplan.RestoreOrder(slices.Collect(maps.Values(newest)), nil), warnings, nil
+	return backupplan.RestoreOrder(backupplan.WithoutRenamed(slices.Collect(maps.Values(newest))), nil), warnings, nil
 }

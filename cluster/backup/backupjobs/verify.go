@@ -45,7 +45,7 @@ func (j *Jobs) working(guest string) bool {
 // OnDamage requests a backup if the damaged point is in the directory of its guest's plan. A missing point may
 // return, so it is not recorded: see backupplan.State.WithCatalog.
 func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
-	a, exists := j.deps.Node.Guest(p.Guest)
+	a, exists := j.deps.Node.Guest(j.deps.Catalog.GuestOf(p))
 	if !exists || p.Status == restorepoint.Missing || p.Kind != restorepoint.Backup || !j.deps.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
 		return
 	}

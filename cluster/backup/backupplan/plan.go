@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
@@ -198,9 +199,15 @@ func Read(a *raftstate.Assignment, plan, record docstore.Document) State {
 		s.blocked = s.Plan.Host + " has no complete disk copy of the guest"
 	}
 	if last := s.Planned; last != nil && s.Plan != nil && !s.NewSeries {
-		s.unchanged = !a.Runs() && last.Stopped && a.InTerm(last.Term) && filepath.Dir(last.Directory) == s.Plan.Directory
+		s.unchanged = !a.Runs() && last.Stopped && a.InTerm(last.Term) && filepath.Dir(last.Directory) == s.Plan.Directory && !last.PredatesName(a)
 	}
 	return s
+}
+
+// PredatesName reports whether the files of a planned backup bear a former name of its guest.
+func (b *Backup) PredatesName(a *raftstate.Assignment) bool {
+	name, _, _ := strings.Cut(filepath.Base(b.Directory), ".")
+	return slices.Contains(a.FormerNames(), name)
 }
 
 // Replaced returns the document for a new plan. It keeps Since if the schedule is unchanged, so that a plan that a

@@ -15,7 +15,18 @@ type StoredGuest struct {
 	UnprotectedMaxSeconds int64    `json:"unprotected_max_seconds,omitempty"`
 	StartAfter            []string `json:"start_after,omitempty"`
 	// Stopped is true if an operator had stopped it.
-	Stopped bool `json:"stopped,omitempty"`
+	Stopped     bool     `json:"stopped,omitempty"`
+	UUID        string   `json:"uuid,omitempty"`
+	FormerNames []string `json:"former_names,omitempty"`
+}
+
+// WithoutRenamed omits the guests that have a newer backup under another name.
+func WithoutRenamed(all []StoredGuest) []StoredGuest {
+	return slices.DeleteFunc(slices.Clone(all), func(old StoredGuest) bool {
+		return slices.ContainsFunc(all, func(g StoredGuest) bool {
+			return g.UUID == old.UUID && g.Time.After(old.Time) && slices.Contains(g.FormerNames, old.Name)
+		})
+	})
 }
 
 // RestoreOrder sorts guests, most important first: those named in first, then by the strictness of their objective,

@@ -25,8 +25,9 @@ const maxDescriptionBytes = 48 << 10
 
 // Description is a guest's configuration at the time of a backup. It suffices to recreate the guest in another cluster.
 type Description struct {
-	Spec raftstate.Spec `json:"spec"`
-	UUID string         `json:"uuid"` // as seen by the guest
+	Spec        raftstate.Spec `json:"spec"`
+	UUID        string         `json:"uuid"` // as seen by the guest
+	FormerNames []string       `json:"former_names,omitempty"`
 	// Settings are those outside the spec, and Stopped is raftstate.Assignment.StoppedByOperator. 0.5.0 stored neither.
 	Settings settings.Settings `json:"settings,omitzero"`
 	Stopped  bool              `json:"stopped,omitempty"`

@@ -13,6 +13,7 @@ import (
 
 // RemovePoints deletes the indexes of packed backups in a folder. Collect frees their data.
 func (f Folders) RemovePoints(name string, numbers []int) error {
+	f = f.in(name)
 	dir, _, err := f.open(name)
 	if err != nil {
 		return err
@@ -37,6 +38,7 @@ func (f Folders) RemovePoints(name string, numbers []int) error {
 // Collect deletes the packs in a folder that no backup needs. Those that the storage still locks stay. It is safe
 // during a backup, which builds on the newest index and numbers its packs above that.
 func (f Folders) Collect(name string) error {
+	f = f.in(name)
 	dir, _, err := f.open(name)
 	if err != nil {
 		return err

@@ -65,7 +65,23 @@ type Folder struct {
 type Folders struct {
 	Dir   fsproxy.Dir
 	Owner Owner
-	Keys  encryption.Keys
+	// FormerNames are the owner's earlier names. Its folders from those times keep them.
+	FormerNames []string
+	Keys        encryption.Keys
+}
+
+// GuestOf returns the guest's name in that of a folder.
+func GuestOf(folder string) string {
+	guest, _, _ := strings.Cut(folder, ".")
+	return guest
+}
+
+// in returns f with the name that the owner has in a folder.
+func (f Folders) in(folder string) Folders {
+	if guest := GuestOf(folder); slices.Contains(f.FormerNames, guest) {
+		f.Owner.Guest = guest
+	}
+	return f
 }
 
 // List returns the folders, oldest first. It reads no disk data.
@@ -75,6 +91,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		return nil, cause(err)
 	}
 	for _, e := range entries {
+		f := f.in(e.Name())
 		if !e.IsDir() || !strings.HasPrefix(e.Name(), f.Owner.Guest+".") {
 			continue
 		}
@@ -112,7 +129,7 @@ func (f Folders) Points(ctx context.Context, name string) ([]restorepoint.Point,
 
 // VerifiedPoints is Points, after verifying the images that were not verified within maxAge.
 func (f Folders) VerifiedPoints(ctx context.Context, name string, maxAge time.Duration) ([]restorepoint.Point, error) {
-	points, err := f.points(ctx, name, maxAge)
+	points, err := f.in(name).points(ctx, name, maxAge)
 	return points, cmp.Or(err, Unreadable(points))
 }
 
@@ -282,6 +299,7 @@ func (f Folders) Verify(ctx context.Context, name string) error { return f.Verif
 
 // VerifyOlder is Verify without the images that were verified within maxAge.
 func (f Folders) VerifyOlder(ctx context.Context, name string, maxAge time.Duration) error {
+	f = f.in(name)
 	dir, _, err := f.open(name)
 	if err != nil {
 		return err
@@ -305,6 +323,7 @@ func (f Folders) Remove(name string) error { return f.RemoveAfter(name, 0) }
 // RemoveAfter shortens a folder's chain to the backups up to a number. With 0 it is Remove. Otherwise Collect frees
 // the data of packed backups.
 func (f Folders) RemoveAfter(name string, number int) error {
+	f = f.in(name)
 	dir, _, err := f.open(name)
 	if err != nil {
 		return err

@@ -58,7 +58,7 @@ func addGuests(all map[string]backupplan.StoredGuest, dir fsproxy.Dir, folder st
 		if i, err := openImage(dir, f.name, keys); err == nil {
 			i.file.Close()
 			d := i.description()
-			g.Time, g.StartAfter, g.Stopped = d.Time, d.Spec.StartAfter, d.Stopped
+			g.Time, g.StartAfter, g.Stopped, g.UUID, g.FormerNames = d.Time, d.Spec.StartAfter, d.Stopped, d.UUID, d.FormerNames
 			for _, bytes := range d.Spec.DiskBytes() {
 				g.DiskBytes += int64(bytes)
 			}

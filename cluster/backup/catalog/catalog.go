@@ -56,7 +56,7 @@ type Catalog struct {
 
 	mu      sync.Mutex
 	cache   map[string]page   // by document name
-	byGuest map[string][]page // as of the log index applied
+	byGuest map[string][]page // listed, as of the log index applied
 	applied uint64
 	backups map[string]ownBackups
 	readers []string            // the directory of each Use
@@ -73,17 +73,22 @@ func (c *Catalog) AddSource(source func() []Location) { c.sources = append(c.sou
 
 // Owner identifies a guest of this cluster.
 func (c *Catalog) Owner(a raftstate.Assignment) restorepoint.Owner {
-	return restorepoint.Owner{UUID: supervisor.Describe(c.deps.Cluster, a).UUID, Cluster: c.deps.Cluster, Created: a.Created}
+	return restorepoint.Owner{UUID: supervisor.Describe(c.deps.Cluster, a).UUID, Cluster: c.deps.Cluster, Created: a.Created, Named: a.NamedAt()}
+}
+
+// owns reports whether a point was taken of guest a, under any of its names. owner is Owner(a).
+func (c *Catalog) owns(a *raftstate.Assignment, owner restorepoint.Owner, p restorepoint.Point) bool {
+	return owner.Owns(p.UUID, p.Capture) || c.inherits(a, p)
 }
 
 // List returns the points of a guest with their status, oldest first. The guest need not exist.
 func (c *Catalog) List(guest string) []restorepoint.Point {
-	return c.Evaluate(guest, pointsOf(c.pages()[guest]))
+	return c.Evaluate(guest, pointsOf(c.listed()[guest]))
 }
 
 // All returns the points of all guests.
 func (c *Catalog) All() (all []restorepoint.Point) {
-	pages := c.pages()
+	pages := c.listed()
 	for _, guest := range slices.Sorted(maps.Keys(pages)) {
 		all = append(all, c.Evaluate(guest, pointsOf(pages[guest]))...)
 	}
@@ -112,7 +117,7 @@ func (c *Catalog) Backups(a *raftstate.Assignment) []restorepoint.Point {
 	points := pointsOf(pages)
 	since := owner.Since(points)
 	points = slices.DeleteFunc(points, func(p restorepoint.Point) bool {
-		return p.Kind != restorepoint.Backup || len(p.Hosts) == 0 || !owner.Owns(p.UUID, p.Capture) || owner.Forked(p, since)
+		return p.Kind != restorepoint.Backup || len(p.Hosts) == 0 || !c.owns(a, owner, p) || owner.Forked(p, since)
 	})
 	restorepoint.Sort(points)
 	c.backups[a.Guest] = ownBackups{pages, owner, points}
@@ -122,7 +127,7 @@ func (c *Catalog) Backups(a *raftstate.Assignment) []restorepoint.Point {
 // Faults returns the damaged, lost and unreadable points of existing guests, and such site copies, by guest.
 func (c *Catalog) Faults() (damaged, lost, unreadable map[string][]restorepoint.Point) {
 	damaged, lost, unreadable = map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}
-	for guest, pages := range c.pages() {
+	for guest, pages := range c.listed() {
 		if !slices.ContainsFunc(pages, func(p page) bool { return p.faulty }) {
 			continue
 		}
@@ -160,10 +165,10 @@ func (c *Catalog) Evaluate(guest string, points []restorepoint.Point) []restorep
 	owner := c.Owner(a)
 	var since time.Time
 	if slices.ContainsFunc(points, func(p restorepoint.Point) bool { return p.Cluster != owner.Cluster }) {
-		since = owner.Since(append(pointsOf(c.pages()[guest]), points...)) // these may be of one directory only
+		since = owner.Since(append(pointsOf(c.listed()[guest]), points...)) // these may be of one directory only
 	}
 	for i, p := range points {
-		if points[i] = p.WithStatus(c.reachable); exists && p.Name == "" && (!owner.Owns(p.UUID, p.Capture) || owner.Forked(p, since)) {
+		if points[i] = p.WithStatus(c.reachable); exists && p.Name == "" && (!c.owns(&a, owner, p) || owner.Forked(p, since)) {
 			points[i].Status = restorepoint.OtherGuest
 		}
 	}

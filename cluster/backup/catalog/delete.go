@@ -97,7 +97,7 @@ func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func(
 		return c.deleteBackups(ctx, d, checked)
 	}
 	err := checked()
-	if err == nil && c.unlist(ctx, d.Guest, d.Directory) != nil {
+	if err == nil && c.unlist(ctx, d.FileName(), d.Directory) != nil {
 		c.Refresh(d.Guest)
 	}
 	return err
@@ -133,7 +133,7 @@ func (c *Catalog) unlist(ctx context.Context, guest, dir string) error {
 // deletion counts on them. Points that the gate or the storage refuses to delete stay listed.
 func (c *Catalog) deleteBackups(ctx context.Context, d retention.Deletion, remove func() error) error {
 	marked, contents := map[string]bool{}, map[restorepoint.Content]bool{}
-	err := c.Update(ctx, d.Guest, func(points []restorepoint.Point) []restorepoint.Point {
+	err := c.Update(ctx, d.FileName(), func(points []restorepoint.Point) []restorepoint.Point {
 		for i, p := range points {
 			if d.Covers(p) && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.deps.Config.Name) {
 				points[i].Expires, marked[p.ID] = c.deps.Config.Now(), true
@@ -150,7 +150,7 @@ func (c *Catalog) deleteBackups(ctx context.Context, d retention.Deletion, remov
 	if failure != nil {
 		c.Publish(ctx, d.Guest, d.Directory) // some may be gone
 	}
-	return errors.Join(failure, c.Update(ctx, d.Guest, func(points []restorepoint.Point) []restorepoint.Point {
+	return errors.Join(failure, c.Update(ctx, d.FileName(), func(points []restorepoint.Point) []restorepoint.Point {
 		for i, p := range points {
 			if marked[p.ID] {
 				points[i].Expires = time.Time{}

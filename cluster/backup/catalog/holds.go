@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
@@ -12,14 +13,15 @@ import (
 )
 
 const (
-	holdKind   = "retention-hold"
+	// HoldKind is the kind of the documents that hold a retention.Hold under a guest's name.
+	HoldKind   = "retention-hold"
 	noticeKind = "retention-notices"
 	// The newest maxNotices notices fit into one document.
 	maxNotices, noticeBytes = 16, 400
 )
 
 func (c *Catalog) holdDocument(guest string) docstore.Document {
-	return c.deps.Node.Document(holdKind, cmp.Or(guest, "*"))
+	return c.deps.Node.Document(HoldKind, cmp.Or(guest, "*"))
 }
 
 // Hold returns the hold on a guest, or on the cluster if guest is "". It returns nil if there is none.
@@ -29,6 +31,7 @@ func (c *Catalog) Hold(guest string) *retention.Hold {
 		return nil
 	}
 	h, _ := docstore.Read[retention.Hold](d) // an unreadable one still counts
+	h.Guest = guest                          // it may have been renamed
 	return &h
 }
 
@@ -46,8 +49,9 @@ func (c *Catalog) CheckDiscard(guest string) error {
 // Holds lists all holds, the cluster's first.
 func (c *Catalog) Holds() []retention.Hold {
 	all := []retention.Hold{}
-	for _, d := range c.deps.Node.Documents(holdKind) {
+	for _, d := range c.deps.Node.Documents(HoldKind) {
 		h, _ := docstore.Read[retention.Hold](d)
+		h.Guest = strings.TrimPrefix(d.Name, "*")
 		all = append(all, h)
 	}
 	return all

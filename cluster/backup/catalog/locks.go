@@ -56,7 +56,7 @@ func (c *Catalog) Sites() (all []site.Site) {
 }
 
 // stamp gives a guest's points their ages and locks, in place. old are its pages before the change.
-func (c *Catalog) stamp(ctx context.Context, guest string, old []page, points []restorepoint.Point) (err error) {
+func (c *Catalog) stamp(ctx context.Context, old []page, points []restorepoint.Point) (err error) {
 	if len(points) == 0 || !c.enforces() {
 		return nil
 	}
@@ -71,8 +71,13 @@ func (c *Catalog) stamp(ctx context.Context, guest string, old []page, points []
 			listed[p.ID] = true
 		}
 	}
-	lock := c.currentLocks(guest)
+	locks := map[string]func(restorepoint.Point) int64{}
 	for i, p := range points {
+		heir := c.GuestOf(p)
+		if locks[heir] == nil {
+			locks[heir] = c.currentLocks(heir)
+		}
+		lock := locks[heir]
 		if undated(p) {
 			// The system clock is trusted once: for points stored before level 5, and for the time that an unlocked
 			// snapshot took to copy.
@@ -91,8 +96,10 @@ func (c *Catalog) ApplyLocks(ctx context.Context, guest string) error {
 	if c.cachedPages()[guest] == nil {
 		return nil
 	}
-	if err := c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point { return points }); err != nil {
-		return fmt.Errorf("lock the existing restore points of %s: %w", guest, err)
+	for _, name := range c.names(guest) {
+		if err := c.Update(ctx, name, func(points []restorepoint.Point) []restorepoint.Point { return points }); err != nil {
+			return fmt.Errorf("lock the existing restore points of %s: %w", guest, err)
+		}
 	}
 	return nil
 }

@@ -77,8 +77,19 @@ func decodePage(d docstore.Document) (p page) {
 	return p
 }
 
-// pages returns all pages by guest. The result is shared and read-only.
+// pages returns all pages by the name under which they are stored. The result is shared and read-only.
 func (c *Catalog) pages() map[string][]page {
+	stored, _ := c.load()
+	return stored
+}
+
+// listed is pages, grouped by GuestOf.
+func (c *Catalog) listed() map[string][]page {
+	_, listed := c.load()
+	return listed
+}
+
+func (c *Catalog) load() (stored, listed map[string][]page) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	applied := c.deps.Node.Applied()
@@ -93,18 +104,19 @@ func (c *Catalog) pages() map[string][]page {
 		guest, _, _ := strings.Cut(d.Name, "/")
 		cache[d.Name], byGuest[guest] = p, append(byGuest[guest], p)
 	}
-	maps.DeleteFunc(c.backups, func(guest string, _ ownBackups) bool { return byGuest[guest] == nil })
-	c.cache, c.byGuest, c.applied = cache, byGuest, applied
-	return byGuest
+	listed = c.attribute(byGuest)
+	maps.DeleteFunc(c.backups, func(guest string, _ ownBackups) bool { return listed[guest] == nil })
+	c.cache, c.byGuest, c.applied = cache, listed, applied
+	return byGuest, listed
 }
 
-// cachedPages is a cheaper pages, which may lack another host's change while that is being applied.
+// cachedPages is a cheaper listed, which may lack another host's change while that is being applied.
 func (c *Catalog) cachedPages() map[string][]page {
 	c.mu.Lock()
 	byGuest, applied := c.byGuest, c.applied
 	c.mu.Unlock()
 	if applied != c.deps.Node.Applied() {
-		return c.pages()
+		return c.listed()
 	}
 	return byGuest
 }
@@ -131,7 +143,7 @@ func (c *Catalog) Update(ctx context.Context, guest string, change func([]restor
 	return retryConflicts(ctx, func() error {
 		old := c.pages()[guest]
 		points := change(pointsOf(old))
-		if err := c.stamp(ctx, guest, old, points); err != nil {
+		if err := c.stamp(ctx, old, points); err != nil {
 			return err
 		}
 		return c.store(ctx, guest, old, points)

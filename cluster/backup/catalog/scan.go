@@ -172,7 +172,9 @@ func (c *Catalog) locations(guest string, extra []string) []Location {
 
 // Refresh has this host scan a guest's locations soon.
 func (c *Catalog) Refresh(guest string) {
-	c.markStale(guest)
+	for _, name := range c.names(guest) {
+		c.markStale(name)
+	}
 	signal(c.wakeScan)
 }
 
@@ -194,13 +196,17 @@ func (c *Catalog) retryOn(err error, guest string, dirs ...string) {
 
 // Publish lists the points in a directory that this host has changed. Without a quorum they are listed later.
 func (c *Catalog) Publish(ctx context.Context, guest, dir string) {
-	c.retryOn(c.sync(ctx, guest, false, func() []Location { return []Location{c.location(guest, dir)} }), guest, dir)
+	for _, name := range c.names(guest) {
+		c.retryOn(c.sync(ctx, name, false, func() []Location { return []Location{c.location(name, dir)} }), name, dir)
+	}
 }
 
 // Import lists everything in a directory that bears the guest's name, including incomplete backups and those of other
 // guests.
-func (c *Catalog) Import(ctx context.Context, guest, dir string) error {
-	err := c.sync(ctx, guest, true, func() []Location { return []Location{c.location(guest, dir)} })
+func (c *Catalog) Import(ctx context.Context, guest, dir string) (err error) {
+	for _, name := range c.names(guest) {
+		err = cmp.Or(err, c.sync(ctx, name, name == guest, func() []Location { return []Location{c.location(name, dir)} }))
+	}
 	found, _ := c.Scan(ctx, guest, dir)
 	if i := slices.IndexFunc(found, func(p restorepoint.Point) bool { return p.MissingKey != "" }); i >= 0 && err == nil {
 		err = fmt.Errorf("%w: not all backups can be listed: %w", errdefs.ErrRefused, encryption.MissingKey(found[i].MissingKey))
@@ -211,11 +217,18 @@ func (c *Catalog) Import(ctx context.Context, guest, dir string) error {
 	return err
 }
 
-// Scan returns the points in a directory without listing them.
-func (c *Catalog) Scan(ctx context.Context, guest, dir string) ([]restorepoint.Point, error) {
-	l := c.location(guest, dir)
-	l.Snapshot = nil // a user has named the path, so files.dumps must allow it
-	return c.scan(ctx, l)
+// Scan returns a guest's points in a directory without listing them.
+func (c *Catalog) Scan(ctx context.Context, guest, dir string) (all []restorepoint.Point, err error) {
+	for _, name := range c.names(guest) {
+		l := c.location(name, dir)
+		l.Snapshot = nil // a user has named the path, so files.dumps must allow it
+		found, err := c.scan(ctx, l)
+		all = append(all, slices.DeleteFunc(found, func(p restorepoint.Point) bool { return c.GuestOf(p) != guest })...)
+		if err != nil {
+			return all, err
+		}
+	}
+	return all, nil
 }
 
 func (c *Catalog) scan(ctx context.Context, l Location) ([]restorepoint.Point, error) {
@@ -235,7 +248,7 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 		if p.MissingKey != "" || p.Unreadable != "" { // its ID and its owner may be unknown
 			return false
 		}
-		return adoptAll || p.Name != "" || !p.Incomplete() && (p.Kind == restorepoint.SiteCopy || exists && owner.Owns(p.UUID, p.Capture))
+		return adoptAll || p.Name != "" || !p.Incomplete() && (p.Kind == restorepoint.SiteCopy || exists && owner.Owns(p.UUID, p.Capture) || c.heir(p) != nil)
 	}
 	defer signal(c.wakeVerify)
 	return c.updateAndReport(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {

@@ -41,7 +41,7 @@ func (d *Manager) deleteSnapshot(ctx context.Context, o Request) error {
 }
 
 func (d *Manager) deletion(n hostinfo.Snapshot, why string) retention.Deletion {
-	return retention.Deletion{Guest: n.Guest, Directory: d.store.Path(n), Snapshot: n.Name, Points: 1, MinAge: n.Expires.Sub(n.Time), Explicit: why != expired}
+	return retention.Deletion{Guest: n.Guest, FormerName: n.FormerName, Directory: d.store.Path(n), Snapshot: n.Name, Points: 1, MinAge: n.Expires.Sub(n.Time), Explicit: why != expired}
 }
 
 func (d *Manager) remove(ctx context.Context, n hostinfo.Snapshot, why string) error {
@@ -64,7 +64,7 @@ func (d *Manager) expiryLoop() {
 	for lastError, pause := "", expiryInterval; throttle.Sleep(ctx, pause); {
 		maps.DeleteFunc(next, func(_ string, at time.Time) bool { return time.Now().After(at) })
 		var errs error
-		for rest := d.store.All(); len(rest) > 0 && d.deps.Node.Current(); {
+		for rest := d.Entries(); len(rest) > 0 && d.deps.Node.Current(); {
 			guest := rest[0].Guest
 			n := sort.Search(len(rest), func(i int) bool { return rest[i].Guest > guest })
 			if _, waits := next[guest]; !waits {
@@ -91,7 +91,9 @@ func (d *Manager) expireGuest(ctx context.Context, guest string, entries []*snap
 	for _, e := range entries {
 		switch n := e.Snapshot; {
 		case !exists || a.Created != n.Created:
-			due[setAside] = append(due[setAside], n)
+			if _, renamed := d.deps.Node.RenamedGuest(n.Created); !renamed { // the next pass has its new name
+				due[setAside] = append(due[setAside], n)
+			}
 		case n.Undo && errors.Is(checkSpace(e.Dir), syscall.ENOSPC):
 			due[evicted] = append(due[evicted], n)
 		case schedule.Expires(n).After(n.Expires):

@@ -1,6 +1,7 @@
 package diskjobs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -29,7 +30,7 @@ const (
 // Check validates a request, whose names become parts of paths.
 func (o Request) Check() error {
 	var errs []error
-	for _, guest := range slices.Compact([]string{o.From.Guest, o.Guest}) {
+	for _, guest := range slices.Compact([]string{cmp.Or(o.From.FormerName, o.From.Guest), o.From.Guest, o.Guest}) {
 		if !raftstate.ValidGuestName(guest) {
 			errs = append(errs, names.Guest(guest))
 		}

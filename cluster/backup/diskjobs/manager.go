@@ -58,6 +58,8 @@ type Origin struct {
 	Directory string `json:"directory,omitempty"`
 	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0 for the newest
 	Snapshot  string `json:"snapshot,omitempty"`
+	// FormerName is the name that the backup's files bear, if it is not Guest.
+	FormerName string `json:"former_name,omitempty"`
 	// Point is the ID that the backup or snapshot must have: another one may have taken its place.
 	Point string `json:"point,omitempty"`
 	// Salvage reads zeros where the backup or snapshot is damaged.

@@ -154,7 +154,7 @@ func (d *Manager) openByName(from Origin) (*openedDisks, error) {
 		if err != nil {
 			return nil, fmt.Errorf("open the directory of the backup: %w", err)
 		}
-		return openBackup(dir, from.Directory, from.Guest, from.Backup, d.deps.Keyring.Keys())
+		return openBackup(dir, from.Directory, cmp.Or(from.FormerName, from.Guest), from.Backup, d.deps.Keyring.Keys())
 	case from.Snapshot != "":
 		n, err := d.find(from.Guest, from.Snapshot)
 		if err != nil {
@@ -184,7 +184,7 @@ func (d *Manager) find(guest, name string) (hostinfo.Snapshot, error) {
 
 // openSnapshot opens a snapshot on this host. Its disks are usable even if its memory can't be read.
 func (d *Manager) openSnapshot(n hostinfo.Snapshot) (*openedDisks, error) {
-	o, err := openOwn(d.store.Path(n), n.Guest)
+	o, err := openOwn(d.store.Path(n), n.FileName())
 	if err != nil || !n.Memory {
 		return o, err
 	}

@@ -21,14 +21,24 @@ import (
 const resultTimeout = 10 * time.Second
 
 // Snapshots returns the snapshots for this host's status.
-func (d *Manager) Snapshots() []hostinfo.Snapshot { return d.store.Report() }
+func (d *Manager) Snapshots() []hostinfo.Snapshot { return d.snapshotStore().Report() }
+
+// snapshotStore returns the store, with the snapshots of renamed guests under their current names.
+func (d *Manager) snapshotStore() *snapshotstore.Store {
+	if d.deps.Node != nil {
+		for _, a := range d.deps.Node.Renamed() {
+			d.store.Rename(a.Created, a.Guest)
+		}
+	}
+	return d.store
+}
 
 // Entries returns all snapshots on this host. The result is read-only.
-func (d *Manager) Entries() []*snapshotstore.Entry { return d.store.All() }
+func (d *Manager) Entries() []*snapshotstore.Entry { return d.snapshotStore().All() }
 
 // AllSnapshots returns the snapshots of one guest on this host.
 func (d *Manager) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
-	for _, e := range d.store.All() {
+	for _, e := range d.Entries() {
 		if e.Guest == guest {
 			all = append(all, e.Snapshot)
 		}
@@ -122,7 +132,7 @@ func (d *Manager) locations() (all []catalog.Location) {
 	entries := d.store.All()
 	all = slices.Grow(all, len(entries))
 	for _, e := range entries {
-		all = append(all, catalog.Location{Guest: e.Guest, Directory: e.Dir, Snapshot: &e.Snapshot})
+		all = append(all, catalog.Location{Guest: e.FileName(), Directory: e.Dir, Snapshot: &e.Snapshot})
 	}
 	return all
 }

@@ -60,7 +60,7 @@ type Hardware struct {
 type Point struct {
 	ID    string `json:"id"`
 	Kind  Kind   `json:"kind"`
-	Guest string `json:"guest"`
+	Guest string `json:"guest"`          // its name at the time, which the files bear
 	UUID  string `json:"uuid,omitempty"` // of the guest
 	Capture
 	Hardware Hardware `json:"hardware"`

@@ -43,18 +43,18 @@ type Scan struct {
 // the same path, so a host only reports on itself.
 func (s Scan) Apply(listed []Point, now time.Time) []Point {
 	type slot struct {
-		directory string
-		number    int
+		directory, guest string
+		number           int
 	}
 	found := map[slot]Point{}
 	for _, p := range s.Found {
-		found[slot{p.Directory, p.Number}] = p
+		found[slot{p.Directory, p.Guest, p.Number}] = p
 	}
 	for i, p := range listed {
 		if p.Offsite || !p.In(s.Directory) {
 			continue
 		}
-		at, here := slot{p.Directory, p.Number}, slices.Contains(p.Hosts, s.Host)
+		at, here := slot{p.Directory, p.Guest, p.Number}, slices.Contains(p.Hosts, s.Host)
 		switch f, exists := found[at]; {
 		case s.Unmounted:
 			listed[i].Unmounted = p.Unmounted || here
@@ -86,7 +86,7 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 		}
 	}
 	for _, f := range s.Found {
-		if _, unlisted := found[slot{f.Directory, f.Number}]; unlisted && s.Adopt(f) {
+		if _, unlisted := found[slot{f.Directory, f.Guest, f.Number}]; unlisted && s.Adopt(f) {
 			f.Hosts, f.Recorded = []string{s.Host}, f.Verified
 			listed = append(listed, f)
 		}

@@ -123,7 +123,7 @@ func TestScansOfTwoHosts(t *testing.T) {
 	scan("b", x)
 	scan("a", x)
 	expect("x[b a]good ")
-	scan("a", Point{ID: "unknown", Directory: x.Directory, Number: 1, Damage: "no header"})
+	scan("a", Point{ID: "unknown", Guest: x.Guest, Directory: x.Directory, Number: 1, Damage: "no header"})
 	expect("x[b a]damaged ")
 	listed = Expire(listed, func(string) bool { return false }, noon)
 	expect("x[a]missing ")
@@ -193,7 +193,7 @@ func TestUnrecordedVerification(t *testing.T) {
 func TestAnUnreadablePointIsUnavailable(t *testing.T) {
 	now, up := time.Now(), func(string) bool { return true }
 	good := Point{ID: "1", Guest: "g", Directory: "/b", Number: 1, Hosts: []string{"a"}, Capture: Capture{Time: now}, Verified: now}
-	for _, scan := range []Scan{{Unreadable: "host is down"}, {Found: []Point{{Directory: "/b", Number: 1, Unreadable: "host is down"}}}} {
+	for _, scan := range []Scan{{Unreadable: "host is down"}, {Found: []Point{{Guest: "g", Directory: "/b", Number: 1, Unreadable: "host is down"}}}} {
 		scan.Host, scan.Directory, scan.Adopt = "a", "/b", func(Point) bool { return true }
 		listed := scan.Apply([]Point{good}, now)
 		p := listed[0].WithStatus(up)

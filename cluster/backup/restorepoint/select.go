@@ -14,12 +14,13 @@ type Owner struct {
 	UUID    string
 	Cluster string
 	Created uint64 // Raft index at which the guest was created
+	Named   uint64 // Raft index at which it got its name, if that is later
 }
 
 // Owns reports whether a point that bears the guest's name was taken of this guest, whose UUID may have been changed
 // since. A point without a UUID can't be attributed, and is accepted.
 func (o Owner) Owns(uuid string, c Capture) bool {
-	return uuid == "" || strings.EqualFold(uuid, o.UUID) || c.Cluster != "" && c.Cluster == o.Cluster && c.Index >= o.Created
+	return uuid == "" || strings.EqualFold(uuid, o.UUID) || c.Cluster != "" && c.Cluster == o.Cluster && c.Index >= max(o.Created, o.Named)
 }
 
 // Since returns the time of the oldest of the points that the guest's cluster has taken of it, or the zero time.
@@ -47,7 +48,7 @@ func Sort(points []Point) {
 		if p.Directory == "" {
 			return ""
 		}
-		return fmt.Sprint(p.Directory, slices.Sorted(slices.Values(p.Hosts)), p.MissingSince.Unix())
+		return fmt.Sprint(p.Directory, "/", p.Guest, slices.Sorted(slices.Values(p.Hosts)), p.MissingSince.Unix())
 	}, func(a, b Point) int { return cmp.Compare(a.Number, b.Number) })
 }
 

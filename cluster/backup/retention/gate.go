@@ -3,6 +3,7 @@
 package retention
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,6 +33,7 @@ func Vetoed(err error) bool { return errors.As(err, new(*Veto)) }
 // Deletion proposes to delete a snapshot, the end of a chain, or some packed backups.
 type Deletion struct {
 	Guest, Directory string
+	FormerName       string // the name that the files bear, if it is not Guest
 	Snapshot         string // its name, if it is one
 	After            int    // the highest backup number that stays; 0: none
 	Only             []int  // if not nil, the numbers of the packed backups to delete
@@ -41,6 +43,9 @@ type Deletion struct {
 	// Explicit deletions are stopped only by locks and holds.
 	Explicit bool
 }
+
+// FileName returns the guest's name in the files.
+func (d Deletion) FileName() string { return cmp.Or(d.FormerName, d.Guest) }
 
 // Covers reports whether the deletion includes a point.
 func (d Deletion) Covers(p restorepoint.Point) bool {
@@ -94,7 +99,7 @@ func (g *Gate) Check(d Deletion) error {
 		doomed = append(doomed, p)
 	}
 	switch {
-	case listed < d.Points && (g.CurrentLock(restorepoint.Point{Guest: d.Guest, Directory: d.Directory, Name: d.Snapshot}) > 0 || slices.ContainsFunc(g.Points, g.locked)):
+	case listed < d.Points && (g.CurrentLock(restorepoint.Point{Guest: d.FileName(), Directory: d.Directory, Name: d.Snapshot}) > 0 || slices.ContainsFunc(g.Points, g.locked)):
 		return &Veto{Locked, "the restore point is not in the catalogue yet, and may be locked: try again later"}
 	case d.Explicit:
 		return nil

@@ -69,6 +69,7 @@ type Store struct {
 	mu     sync.Mutex          // never held during I/O, because every status request needs the list
 	all    []*Entry            // by guest and time; replaced on every change
 	report []hostinfo.Snapshot // nil: not computed yet
+	names  map[uint64]string   // what Rename has set since the last snapshot was added
 }
 
 // Open finds the snapshots in a host's state directory, and removes unfinished ones. An error names the unreadable
@@ -125,7 +126,30 @@ func (s *Store) add(n Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := sort.Search(len(s.all), func(i int) bool { return compareEntries(s.all[i], e) > 0 })
-	s.all, s.report = slices.Insert(slices.Clip(s.all), i, e), nil
+	s.all, s.report, s.names = slices.Insert(slices.Clip(s.all), i, e), nil, nil
+}
+
+// Rename lists the snapshots of a guest under its current name. It changes no file.
+func (s *Store) Rename(created uint64, guest string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.names[created] == guest {
+		return
+	}
+	if s.names == nil {
+		s.names = map[uint64]string{}
+	}
+	s.names[created], s.all, s.report = guest, slices.Clone(s.all), nil
+	for i, e := range s.all {
+		if e.Created == created && e.Guest != guest {
+			next := *e
+			if next.Guest, next.FormerName = guest, e.FileName(); next.FormerName == guest {
+				next.FormerName = ""
+			}
+			s.all[i] = &next
+		}
+	}
+	slices.SortStableFunc(s.all, compareEntries)
 }
 
 func (s *Store) drop(n hostinfo.Snapshot) {
@@ -140,7 +164,7 @@ func (s *Store) Dir() string { return s.dir }
 
 // Path returns the directory of a snapshot.
 func (s *Store) Path(n hostinfo.Snapshot) string {
-	return filepath.Join(s.dir, fmt.Sprintf("%s.%d", n.Guest, n.Created), n.Name)
+	return filepath.Join(s.dir, fmt.Sprintf("%s.%d", n.FileName(), n.Created), n.Name)
 }
 
 // All returns the snapshots of all guests, sorted by guest and time. The result is read-only.

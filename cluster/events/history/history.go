@@ -23,6 +23,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/events/review"
 	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
@@ -54,6 +55,8 @@ type Deps struct {
 	Copies func() []Copy
 	// Caveats explains why Copies may be incomplete. It may be nil.
 	Caveats func() []string
+	// Aliases returns the former names of guests. It may be nil.
+	Aliases func() raftstate.Aliases
 }
 
 // History reads the event logs of all members.
@@ -67,6 +70,14 @@ type History struct {
 
 func New(p Deps) *History {
 	return &History{p: p, copies: map[string]*audit.History{}, shared: map[[2]string]overlap{}}
+}
+
+// Aliases returns the former names of guests.
+func (h *History) Aliases() raftstate.Aliases {
+	if h == nil || h.p.Aliases == nil {
+		return nil
+	}
+	return h.p.Aliases()
 }
 
 // Answer handles Call.
@@ -122,6 +133,9 @@ type End struct {
 func (h *History) Open(ctx context.Context, q Query) (*Reader, error) {
 	if _, err := q.compile(); err != nil {
 		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	if all := h.Aliases(); all.Involve(q.Guest) {
+		q.Aliases = all
 	}
 	r := &Reader{reported: map[string]bool{}, streams: h.streams(ctx, q.Member, cmp.Or(q.Timeout, pageTimeout))}
 	if len(r.streams) == 0 {

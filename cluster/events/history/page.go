@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/audit/eventtext"
 	"github.com/pollux-ha/pollux/cluster/incident"
 	"github.com/pollux-ha/pollux/cluster/incident/evidence"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const (
@@ -36,6 +37,9 @@ type Selection struct {
 	Evidence bool `json:"evidence,omitempty"`
 	// Incidents does the same for incidents. Version 0.4.0 ignores it.
 	Incidents bool `json:"incidents,omitempty"`
+	// Aliases make Guest select what was logged under its former names, and not what its name's former bearers did. Open
+	// sets them.
+	Aliases raftstate.Aliases `json:"aliases,omitempty"`
 }
 
 // pageRequest asks one log for its next page.
@@ -93,6 +97,12 @@ func (s *Selection) compile() (compiledSelection, error) {
 		v.query.MayKeep = incident.Matters
 	case s.Evidence:
 		v.query.Keep, v.query.MayKeep = func(e audit.Event) bool { return evidence.Matters(s.Guest, &e) }, evidence.MayMatter
+	}
+	if keep := v.query.Keep; len(s.Aliases) > 0 {
+		v.query.Guest, v.query.Keep = "", func(e audit.Event) bool {
+			e.Guest = s.Aliases.Current(e.Guest, e.Time.UnixMilli())
+			return e.Guest == s.Guest && (keep == nil || keep(e))
+		}
 	}
 	return v, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/drill/drillrunner"
 	"github.com/pollux-ha/pollux/cluster/failover/evacuation"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/supervisor"
 	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
 	"github.com/pollux-ha/pollux/cluster/ipc"
@@ -116,6 +117,12 @@ func (d *Dispatcher) execute(ctx context.Context, o Request) error {
 	case StartNow:
 		k.StartNow()
 		k.Retry()
+	case Rename:
+		a, err := d.deps.Node.Find(o.Guest)
+		if err != nil {
+			return err
+		}
+		return disks.Claim(d.deps.Config, a)
 	case Protect:
 		k.Retry()
 	case Switchover:

@@ -18,6 +18,7 @@ const (
 	Balloon    = "balloon"
 	Drill      = "drill"
 	StopDrill  = "stop-drill"
+	Rename     = "rename" // prepare for it: see disks.Claim
 	// BackupSeries is ipc.CommandBackup with incremental images. It is a separate kind so that an earlier version does
 	// not confuse the two.
 	BackupSeries = "backup-series"
@@ -49,6 +50,7 @@ type Request struct {
 	// Task and Restart are for Switchover: see evacuation.Request.
 	Task    string `json:"task,omitempty"`
 	Restart bool   `json:"restart,omitempty"`
+	NewName string `json:"new_name,omitempty"` // for Rename
 	// Index is the log index that the host must have applied first.
 	Index uint64 `json:"index,omitempty"`
 	// Term is the guest's term as known to the member that chose the host. A host that learns of its new role slightly
@@ -84,6 +86,7 @@ func (o Request) Detail() map[string]any {
 	set("how", o.LinkFault, o.LinkFault != nil)
 	set("how", o.ProcessFault, o.ProcessFault != nil)
 	set("how", o.Drill, o.Drill != nil)
+	set("new_name", o.NewName, o.NewName != "")
 	set("id", o.DrillID, o.DrillID != "")
 	return detail
 }

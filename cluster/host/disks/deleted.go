@@ -41,7 +41,10 @@ func Deleted(cfg *config.Config, guest string) map[string]string {
 // SetAside moves a deleted guest's disks to where they stay unused until an operator removes them. A trial's disks are
 // deleted.
 func SetAside(cfg *config.Config, guest string, created uint64) error {
-	dir := cfg.GuestDir(guest)
+	return setAside(cfg, cfg.GuestDir(guest), guest, created)
+}
+
+func setAside(cfg *config.Config, dir, guest string, created uint64) error {
 	_ = DiscardPreseed(dir) // whatever remains is set aside with the rest
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil

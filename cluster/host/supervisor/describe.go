@@ -11,7 +11,7 @@ import (
 
 // Describe returns the description of a guest that is stored with its backups.
 func Describe(cluster string, a raftstate.Assignment) backupstore.Description {
-	return backupstore.Description{Spec: a.Spec, UUID: cmp.Or(a.Spec.Identity.UUID, ipc.MachineUUID(cluster, a.Guest))}
+	return backupstore.Description{Spec: a.Spec, UUID: cmp.Or(a.Spec.Identity.UUID, ipc.MachineUUID(cluster, a.IdentitySeed())), FormerNames: a.FormerNames()}
 }
 
 // Series returns the names of a guest's backup series by disk, such as ehr-disk0. The name is empty for a read-only

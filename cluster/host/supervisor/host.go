@@ -13,6 +13,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -275,16 +276,23 @@ func (h *Host) GiveUpReplicas() {
 	h.Wake()
 }
 
-// removeGuest unregisters the supervisor of a deleted guest, removes the guest's taps and sets its disks aside.
-func (h *Host) removeGuest(k *Supervisor, last raftstate.Assignment) {
-	created := last.Created
-	if last.Guest == "" { // it was deleted while this daemon was down, or never existed
-		created, _ = disks.Created(h.Config.GuestDir(k.Guest))
+// removeGuest unregisters the supervisor of a deleted guest, removes the guest's taps and sets its disks aside. Those
+// of a renamed guest are parked. It returns false if that must be tried again.
+func (h *Host) removeGuest(k *Supervisor, last raftstate.Assignment) bool {
+	moved, err := h.vacate(k.Guest)
+	if err != nil {
+		k.SetNote("the directory of a renamed guest can't be moved: " + err.Error())
+		return false
 	}
-	if created != 0 {
-		if err := errors.Join(taps.Remove(last), disks.SetAside(h.Config, k.Guest, created)); err != nil {
-			h.Log.Error("clean up a deleted guest", zap.String("guest", k.Guest), zap.Error(err))
-		}
+	created, _ := disks.Created(h.Config.GuestDir(k.Guest)) // last is zero if it was deleted while this daemon was down
+	_, renamed := h.node.Load().RenamedGuest(cmp.Or(created, last.Created))
+	if created = cmp.Or(created, last.Created); moved || renamed {
+		err = taps.RemoveFrom(k.Guest, 0)
+	} else if created != 0 {
+		err = errors.Join(taps.Remove(last), disks.SetAside(h.Config, k.Guest, created))
+	}
+	if err != nil {
+		h.Log.Error("clean up a deleted guest", zap.String("guest", k.Guest), zap.Error(err))
 	}
 	// Only now may a later guest of this name get a supervisor, because its taps and directory have the same names.
 	h.mu.Lock()
@@ -295,6 +303,8 @@ func (h *Host) removeGuest(k *Supervisor, last raftstate.Assignment) {
 	if a, exists := h.guest(k.Guest); exists {
 		h.Changed(a, true) // the old supervisor received its notification
 	}
+	h.findParked()
+	return true
 }
 
 // findLeftovers starts a supervisor for each guest directory. These set aside the disks of guests that were deleted
@@ -305,6 +315,7 @@ func (h *Host) findLeftovers() {
 			return
 		}
 	}
+	defer h.findParked()
 	entries, err := os.ReadDir(h.Config.GuestsDir())
 	if err != nil {
 		h.Log.Error("look for the disks of deleted guests", zap.Error(err))

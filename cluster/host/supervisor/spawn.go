@@ -62,7 +62,7 @@ func (h *Host) spawn(a raftstate.Assignment, boots, preseed bool, resumes raftst
 	dir := h.Config.GuestDir(a.Guest)
 	t := h.Config.Timeouts
 	c := ipc.ProcessConfig{
-		Guest: a.Guest, ProcessID: raftstate.ProcessID{Host: h.Config.Name, Incarnation: newIncarnation()}, Spec: a.Spec, Resumes: resumes,
+		Guest: a.Guest, Seed: a.Seed, ProcessID: raftstate.ProcessID{Host: h.Config.Name, Incarnation: newIncarnation()}, Spec: a.Spec, Resumes: resumes,
 		Disks: disks.Paths(dir, a.Spec), Journal: disks.Journal(dir), Taps: taps,
 		StreamListen: net.JoinHostPort(h.Config.ReplicationAddress, "0"), StreamPorts: h.Config.Ports(),
 		PKI: h.Config.PKIDir(), EventLog: h.Config.EventLog(), ConsoleLog: disks.ConsoleLog(dir),

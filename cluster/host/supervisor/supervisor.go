@@ -95,6 +95,7 @@ type Supervisor struct {
 	left           bool                 // the guest has left this host, and its taps are gone
 	preseedSettled bool                 // no local disk is merely a preseeded copy
 	addressProblem string               // why no checkpoint stream can reach this host, or ""
+	namedAt        uint64               // the Assignment.NamedAt for which the directory is in place
 }
 
 // processState is what the loop remembers about a live process.
@@ -247,7 +248,7 @@ func (k *Supervisor) handleEvent(ctx context.Context, e any) {
 			k.stop.force = time.Now().Add(e.after)
 		}
 	case quietQuery:
-		e.answer <- !k.spawning && len(k.Processes()) == 0
+		e.answer <- !k.spawning && len(k.Processes()) == 0 && k.hasDirectory()
 	case hostShutdownEvent:
 		k.hostShutdown = true
 	case retryEvent:
@@ -377,6 +378,13 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 	if exists && k.last.Guest != "" && a.Created != k.last.Created {
 		a, exists = k.last, false // a later guest of the same name, which gets its own supervisor when this one is done (removeGuest)
 	}
+	if exists {
+		ready, evict := k.settleDirectory(a)
+		if !ready && !evict {
+			return false
+		}
+		exists = !evict
+	}
 	k.transition(a, exists)
 	var outlook Outlook
 	if exists {
@@ -447,8 +455,7 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 		k.stop = k.stop.standby(a)
 	}
 	if !exists && len(k.Processes()) == 0 && !k.spawning && len(k.proposing) == 0 {
-		k.host.removeGuest(k, k.last)
-		return true
+		return k.host.removeGuest(k, k.last)
 	}
 	return false
 }

@@ -36,7 +36,7 @@ func (s *Store) steps(seconds, now int64) (r *ring, from, to int64) {
 // Series evaluates a query.
 func (s *Store) Series(q Query) Series {
 	r, from, to := s.steps(q.Seconds, q.Now)
-	wanted, asked := func(k Key) bool { return k.Kind != Host && k.Guest == q.Guest }, slices.Concat(metricsOf[Primary], metricsOf[Replica])
+	wanted, asked := func(k Key) bool { return k.Kind != Host && k.Guest.Created == q.Guest.Created }, slices.Concat(metricsOf[Primary], metricsOf[Replica])
 	if q.Host != "" {
 		wanted, asked = func(k Key) bool { return k.Kind == Host && k.Host == q.Host }, metricsOf[Host]
 	}

@@ -29,6 +29,7 @@ const (
 	Start          Operation = "start" // or resume
 	Stop           Operation = "stop"
 	Delete         Operation = "delete"
+	Rename         Operation = "rename"
 	Failover       Operation = "failover" // for the documentation only: a failover is never submitted for admission
 )
 
@@ -86,6 +87,7 @@ var table = []row{
 	{Start, nil, []rule{waitHere, abort, waitHere, waitHere, refuse}},
 	{Stop, []rule{abort, abort, abort, abort, abort, abort, yes}, nil},
 	{Delete, nil, []rule{refuse, abort, yes, yes, abort}},
+	{Rename, nil, []rule{refuse, refuse, refuse, refuse, refuse}},
 	{Failover, []rule{abortHere, abortHere, abort, abortHere, abort, abort, abort}, nil},
 }
 

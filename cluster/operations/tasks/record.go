@@ -43,6 +43,12 @@ type Record struct {
 // At returns when the event was written.
 func (r Record) At() time.Time { return r.at }
 
+// Of returns the record as one of a guest that has been renamed since.
+func (r Record) Of(guest string) Record {
+	r.Task.Guest = guest
+	return r
+}
+
 // unlisted are the operations that are too minor to list as tasks.
 var unlisted = map[string]bool{"log in": true, "log out": true, "type on the console": true, "type on the screen": true}
 

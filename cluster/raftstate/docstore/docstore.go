@@ -90,17 +90,7 @@ func (t *Table) Apply(c Change, index uint64) (refused string) {
 	case remove && !exists:
 		return fmt.Sprintf("there is no %s %q", c.Kind, c.Name)
 	case remove:
-		delete(t.Documents[c.Kind], c.Name)
-		if len(t.Documents[c.Kind]) == 0 {
-			delete(t.Documents, c.Kind)
-		}
-		if len(t.Documents) == 0 {
-			t.Documents = nil // match the state after restoring a snapshot
-		}
-		if t.Removed == nil {
-			t.Removed = map[string]uint64{}
-		}
-		t.Removed[c.Kind] = index
+		t.remove(c.Kind, c.Name, index)
 		return ""
 	case !exists && t.Removed[c.Kind] > c.Seen:
 		return fmt.Sprintf("a %s was removed at the same moment; try again", c.Kind)
@@ -119,6 +109,20 @@ func (t *Table) Apply(c Change, index uint64) (refused string) {
 	}
 	t.Documents[c.Kind][c.Name] = Document{Kind: c.Kind, Name: c.Name, Version: index, Body: c.Body, By: c.By, AtUnix: c.AtUnix}
 	return ""
+}
+
+func (t *Table) remove(kind, name string, index uint64) {
+	delete(t.Documents[kind], name)
+	if len(t.Documents[kind]) == 0 {
+		delete(t.Documents, kind)
+	}
+	if len(t.Documents) == 0 {
+		t.Documents = nil // match the state after restoring a snapshot
+	}
+	if t.Removed == nil {
+		t.Removed = map[string]uint64{}
+	}
+	t.Removed[kind] = index
 }
 
 func (t *Table) hasKind(kind string) bool {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // contact is what this host has learned from a site that it sends to, since the daemon started. Sites.mu guards it.
@@ -29,7 +30,7 @@ func (s *Sites) withContact(t *site.Site, do func(*contact)) {
 // covers reports whether a site could take over a guest: the guest is sent there, or was sent there earlier.
 func (s *Sites) covers(t *site.Site, a *raftstate.Assignment) bool {
 	return t.To != nil && (slices.Contains(t.To.Guests, a.Guest) || len(t.To.Guests) == 0 && s.deps.Backups.State(a).Plan != nil ||
-		s.record(t, a.Guest).Created == a.Created)
+		slices.ContainsFunc(append(a.FormerNames(), a.Guest), func(name string) bool { return s.record(t, name).Created == a.Created }))
 }
 
 // BootHold is called when this host is about to boot or resume a guest. It returns why the guest must wait, or "". It
@@ -64,4 +65,24 @@ func (s *Sites) Blocked(a raftstate.Assignment) string {
 		}
 	}
 	return ""
+}
+
+// CheckRename refuses to rename a guest that a site has taken over, because the record of that is kept by name. sent is
+// true if any site could take it over.
+func (s *Sites) CheckRename(a *raftstate.Assignment) (sent bool, err error) {
+	if why := s.Blocked(*a); why != "" {
+		return true, errdefs.Errorf("%s", why)
+	}
+	return slices.ContainsFunc(s.all(), func(t site.Site) bool { return s.covers(&t, a) }), nil
+}
+
+// sentAs returns the guest whose copies a site keeps under a name. A renamed guest stands for its former name until the
+// site has a copy under the new one, so that a site failover in between still includes it.
+func (s *Sites) sentAs(t *site.Site, name string) (raftstate.Assignment, bool) {
+	if a, renamed := s.deps.Node.RenamedGuest(s.record(t, name).Created); renamed {
+		if now := s.record(t, a.Guest); now.Created != a.Created || now.Time.Before(s.record(t, name).Time) {
+			return *a, true
+		}
+	}
+	return s.deps.Node.Guest(name)
 }

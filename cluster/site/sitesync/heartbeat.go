@@ -55,7 +55,7 @@ func (h *heartbeat) greeting() Greeting {
 		return g
 	}
 	for _, guest := range h.recorded(h.to) {
-		_, g.Exists[guest] = h.deps.Node.Guest(guest)
+		_, g.Exists[guest] = h.sentAs(h.to, guest)
 	}
 	g.Intents = h.intents(h.to)
 	return g

@@ -32,7 +32,7 @@ func (s *Sites) noteRunning(ctx context.Context, t *site.Site) (err error) {
 func (s *Sites) intents(t *site.Site) map[string]site.Intent {
 	all := map[string]site.Intent{}
 	for _, guest := range slices.Concat(s.guests(t), s.recorded(t)) {
-		switch a, exists := s.deps.Node.Guest(guest); {
+		switch a, exists := s.sentAs(t, guest); {
 		case !exists:
 		case !a.StoppedByOperator():
 			all[guest] = site.Running

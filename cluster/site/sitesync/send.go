@@ -181,7 +181,11 @@ func (l *client) pending(guest string) *backupplan.Backup {
 		return nil
 	}
 	r := l.record(l.to, guest)
-	if b := r.Next(l.deps.Backups.State(&a).Planned); b != nil && l.mine(guest, b) {
+	last := l.deps.Backups.State(&a).Planned
+	if last != nil && last.PredatesName(&a) {
+		last = nil
+	}
+	if b := r.Next(last); b != nil && l.mine(guest, b) {
 		return b
 	}
 	return nil

@@ -16,9 +16,9 @@ type View struct {
 }
 
 var (
-	wide, phone = View{"wide", 1366, 850, "light"}, View{"phone", 390, 800, "light"}
+	wide, phone = View{"wide", 1280, 850, "light"}, View{"phone", 390, 800, "light"}
 	// Views have both colours, and Widths all widths at which pages are laid out in another way.
-	Views  = []View{wide, {"dark", 1366, 850, "dark"}, phone, {"phone-dark", 390, 800, "dark"}}
+	Views  = []View{wide, {"dark", 1280, 850, "dark"}, phone, {"phone-dark", 390, 800, "dark"}}
 	Widths = []View{wide, {"narrow", 1000, 700, "light"}, phone}
 )
 
