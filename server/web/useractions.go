@@ -74,7 +74,7 @@ var userActions = actionSet[account]{
 			Notice: "Shows a key for the authenticator app of %[1]s, whose sessions end. Users can also do this under Your account.",
 			call:   bind(api.SetCodes, func(account, *formValues) console.SetCodesRequest { return console.SetCodesRequest{} })},
 		{ID: "reset-codes", Title: "Reset one-time codes", Typed: true, applies: account.HasCodes,
-			Notice: "For a lost phone: %[1]s can log in with the password alone, and then enable codes again.",
+			Notice: "For a lost phone: the sessions of %[1]s end. The user can log in with the password alone, and then enable codes again.",
 			call:   bind(api.SetCodes, func(account, *formValues) console.SetCodesRequest { return console.SetCodesRequest{Off: true} })},
 		{ID: "renew", Title: "Issue new token", applies: account.IsLocal, result: showUserToken, checked: true, Notice: "A previous token of %[1]s stays valid for one week, so that clients can be updated.",
 			call: bind(api.RenewUser, func(account, *formValues) console.RenewUserRequest { return console.RenewUserRequest{} })},

@@ -139,8 +139,8 @@ func (s *Users) SetCodes(ctx context.Context, name string, off bool, operator st
 	return secret, s.SetSecret(ctx, name, secret, "", operator)
 }
 
-// SetSecret sets a user's secret for one-time codes. An empty secret disables them. A new secret ends the user's
-// sessions, except the one with the ID verified, which has given a code of that secret.
+// SetSecret sets a user's secret for one-time codes. An empty secret disables them. Any change ends the user's
+// sessions, which may be on a lost phone, except the one with the ID verified.
 func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, verified, operator string) error {
 	u, err := s.Find(name)
 	if err != nil {
@@ -150,14 +150,14 @@ func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, verif
 	if !has {
 		return noPassword(name)
 	}
-	what := "ask a user for one-time codes"
+	what, had := "ask a user for one-time codes", len(l.Secret) > 0
 	if l.Secret = secret; len(secret) == 0 {
 		what = "ask a user for no one-time codes"
 	}
 	if err := s.operators.Record(ctx, operator, "", what, map[string]any{"name": name}); err != nil {
 		return err
 	}
-	if err := s.post(ctx, d, l, operator); err != nil || len(secret) == 0 {
+	if err := s.post(ctx, d, l, operator); err != nil || len(secret) == 0 && !had {
 		return err
 	}
 	s.endAll(ctx, s.Sessions(), name, verified, operator)
