@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
@@ -350,6 +351,17 @@ func TestTheKeyAndItsCopy(t *testing.T) {
 	if _, err := b.client.RemoveMember(ctx, "a", console.RemoveMemberRequest{Confirm: "a"}); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "CA's key") {
 		t.Errorf("the machine with the only key is removed: %v", err)
 	}
+	a.stop()
+	w.eventually("the alarm outlasts its host", func() bool {
+		all, _ := w.client.Alarms(ctx)
+		has := func(code string) bool {
+			return slices.ContainsFunc(all, func(o console.Alarm) bool { return o.Code == code && o.Host == "a" })
+		}
+		return has(alarms.VoterSilent) && has(alarms.KeyNotCopied)
+	})
+	a.start()
+	a.catchesUp()
+	b.eventually("a is back", func() bool { s, err := b.client.Status(ctx); return err == nil && s.Quorum.Reachable == 3 })
 	proof, err := pki.ProveCopy(text, time.Now())
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, missingVLANs(f.Hosts)...)
 	all = append(all, duplicateAddresses(f)...)
 	all = append(all, certificates(f.Hosts, f.Certificate, f.Now)...)
-	all = append(all, keys(f.Hosts, len(f.Members))...)
+	all = append(all, keys(f.Hosts, f.Members)...)
 	all = append(all, links(f.Hosts)...)
 	all = append(all, tokens(f.Users, f.Now)...)
 	all = append(all, overdueReview(f.Review, f.Now)...)

@@ -69,8 +69,8 @@ func quorum(self string, members []clusterview.Member, q clusterview.Quorum) (al
 	return all
 }
 
-// keys raises alarms about the CA key, based on the members that respond. members is the size of the cluster.
-func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
+// keys raises alarms about the CA key, based on the reports in hosts.
+func keys(hosts map[string]peers.HostInfo, members []clusterview.Member) []alarms.Alarm {
 	var issuers []string
 	copied := false
 	for name, info := range hosts {
@@ -81,11 +81,18 @@ func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
 			}
 		}
 	}
+	if len(issuers) == 0 { // only a host that does not respond can have it
+		for _, m := range members {
+			if _, responds := hosts[m.Name]; !responds && m.Role == pki.RoleHost {
+				issuers = append(issuers, m.Name)
+			}
+		}
+	}
 	switch {
-	case len(issuers) == 1 && !copied:
+	case len(issuers) == 1 && !copied && len(hosts) > 0:
 		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyNotCopied, Host: issuers[0]}, "the CA's key exists only on "+issuers[0],
 			"keep a copy of its pki/ca.key elsewhere, and confirm it with `pollux cert confirm FILE`")}
-	case len(issuers) == 0 && members > 0 && len(hosts) >= members:
+	case len(issuers) == 0 && len(members) > 0 && len(hosts) >= len(members):
 		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyMissing}, "no member has the CA's key",
 			"members can't join and certificates can't be renewed until you restore your copy to pki/ca.key on one of the hosts")}
 	}
