@@ -84,6 +84,8 @@ type Effect struct {
 	PauseUS int64          `json:"pause_us,omitempty"`
 	// LossPossible is true if acknowledged writes may be missing.
 	LossPossible bool `json:"loss_possible,omitempty"`
+
+	waiting bool // it is Restarted, but has not booted yet
 }
 
 // Step is a line of an incident's timeline.

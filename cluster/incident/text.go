@@ -26,6 +26,8 @@ func (e Effect) sentence(guests []string) string {
 		return fmt.Sprintf("%s continued on %s within %s", who, e.Host, pause)
 	case e.Outcome == Continued && e.PauseUS > 0:
 		return fmt.Sprintf("%s continued on %s after %s", who, e.Host, pause)
+	case e.waiting:
+		return fmt.Sprintf("%s will restart on %s", who, e.Host)
 	case e.Outcome == Restarted && e.PauseUS > 0:
 		return fmt.Sprintf("%s restarted on %s after an outage of up to %s", who, e.Host, pause)
 	case e.Outcome == Down:
@@ -49,7 +51,7 @@ func (i Incident) impact() string {
 	for len(effects) > 0 && len(sentences) < maxSentences {
 		shared, guests := effects[0], []string(nil)
 		alike := func(e Effect) bool {
-			return e.Outcome == shared.Outcome && e.Host == shared.Host && e.Count == shared.Count
+			return e.Outcome == shared.Outcome && e.Host == shared.Host && e.Count == shared.Count && e.waiting == shared.waiting
 		}
 		for ; len(effects) > 0 && alike(effects[0]); effects = effects[1:] {
 			guests = append(guests, effects[0].Guest)

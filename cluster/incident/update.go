@@ -10,6 +10,7 @@ import (
 type GuestState struct {
 	Assignment raftstate.Assignment // zero if the guest does not exist
 	Crashed    bool                 // it is down because it crashed
+	Starting   bool                 // it is assigned to a host, and has not booted yet
 	// ReplicaCutOff is true if its replica's host lacks one of its networks.
 	ReplicaCutOff bool
 }
@@ -27,6 +28,16 @@ func Update(all []Incident, now func(guest string) GuestState, downOn func(host 
 				pending = append(pending, e.Guest)
 			}
 			crashedLater[e.Guest] = crashedLater[e.Guest] || e.Outcome == Crashed
+		}
+		for n, e := range i.Effects {
+			if e.Outcome != Restarted || !slices.Contains(pending, e.Guest) {
+				continue
+			}
+			if g := now(e.Guest); g.Starting && g.Assignment.PrimaryTerm == e.Term {
+				i.Effects = slices.Clone(i.Effects)
+				i.Effects[n].waiting = true
+				i.Impact = i.impact()
+			}
 		}
 		if i.Cause == Unreachable && !failedLater[i.Host] {
 			for _, guest := range downOn(i.Host) {

@@ -104,7 +104,7 @@ func (o *Overview) present(guest string) incident.GuestState {
 	cutOff := slices.ContainsFunc(h.Reasons, func(r health.Reason) bool {
 		return r.Code == health.NetworkLost || r.Code == health.NICSilent || r.Code == health.VLANMissing
 	})
-	return incident.GuestState{Assignment: a, Crashed: a.Halted == raftstate.HaltCrash || h.Crash != nil, ReplicaCutOff: cutOff}
+	return incident.GuestState{Assignment: a, Crashed: a.Halted == raftstate.HaltCrash || h.Crash != nil, Starting: h.State == health.Starting, ReplicaCutOff: cutOff}
 }
 
 // downOn returns the guests that ran on a host without a replica, and are down.
