@@ -145,6 +145,8 @@ func TestUsersInABrowser(t *testing.T) {
 	ada.Follow("ben", "Reset one-time codes")
 	ada.Fill("", "To confirm", "ben")
 	ada.Follow("Reset one-time codes")
+	ben.Reads("Log in to Pollux")
+	ben.logIn("ben", consolePassword+"2")
 	ben.Reads("This cluster requires one-time codes")
 }
 
@@ -204,7 +206,7 @@ func TestPagesTellTheTruth(t *testing.T) {
 	ada.Follow("Overview")
 	a.fails()
 	b.finds("app", "waits", func(g *console.Guest) bool { return g.State == "starting" && g.Primary == "b" })
-	ada.Reads("Guest app has not started yet", "lost open connections")
+	ada.Reads("Guest app has not started yet", "lost open connections", "app will restart on b")
 	ada.Until("!/nothing was lost/i.test(document.body.innerText)")
 	ada.colour("bad")
 	ada.inspect("outage")
@@ -292,6 +294,14 @@ func TestJobsInABrowser(t *testing.T) {
 		t.Errorf("after the purge: %v, %v", left, err)
 	}
 	a.diskHolds("twin", strings.Repeat("g", 1<<20))
+
+	ada.open("/guests/twin/do/rename")
+	ada.Fill("", "New name", "Not valid")
+	ada.Follow("Rename")
+	ada.wrongAt("new_name", "Not valid")
+	ada.Fill("", "New name", "sibling")
+	ada.Follow("Rename", "sibling")
+	ada.Reads("sibling is stopped")
 
 	ada.open("/events?actor=ada")
 	ada.Reads("ada purged the files of a deleted guest")

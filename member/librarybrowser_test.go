@@ -104,7 +104,7 @@ func TestImagesInABrowser(t *testing.T) {
 
 	p.do("open the storage", chromedp.Navigate(at+"/storage"))
 	p.press("Images")
-	p.waitForText("0 images")
+	p.waitForText("No images")
 	iso := randomISO(1)
 	p.upload("notes.iso", make([]byte, len(iso)), "")
 	p.waitForText("not a CD or DVD image")

@@ -21,7 +21,7 @@ func viewBackupPolicies(v *pageRequest) (*view, error) {
 		return nil, err
 	}
 	return &view{
-		Heading: count(len(all), "backup policy", "backup policies"),
+		Heading: capital(countOrNo(len(all), "backup policy", "backup policies")),
 		Lead:    "A guest without its own backup plan follows the first policy that selects it.",
 		Body: struct {
 			Policies    []backupPolicy

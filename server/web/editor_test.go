@@ -190,7 +190,7 @@ func TestAFormWithoutARevisionChangesNothing(t *testing.T) {
 func TestTheReviewedGuestIsImported(t *testing.T) {
 	f := openForm(t, invented.Calm().WithPast(time.Now()), "/images/pacs.ova/import").shows("In the source VM: VM Network")
 	f.submit().shows("select a network, or remove the NIC")
-	f.submit("net-0", "lan", "mac-0", "", "mode", "mirror").shows("Review the import", "use the ISO image field", "pollux guest import --boot-disk")
+	f.submit("net-0", "lan", "mac-0", "", "mode", "mirror").shows("Review the import", "from Hard disk 1 (pacs-1.vmdk)", "use the ISO image field", "pollux guest import --boot-disk")
 	address := submission(f.page)["mac"][0]
 	f.shows("lan, " + address + ", e1000").submit()
 	var r console.ImportImageRequest

@@ -120,6 +120,14 @@ func count(n int, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
+// countOrNo is count with a word for zero, for a heading.
+func countOrNo(n int, one, many string) string {
+	if n == 0 {
+		return "no " + many
+	}
+	return count(n, one, many)
+}
+
 // joinNames joins names for a sentence, and abbreviates a long list.
 func joinNames(names []string, last string) string {
 	const most = 4

@@ -152,6 +152,9 @@ func (b *guestBody) lead() string {
 	if b.Ready.Restarts && b.Detail != "" {
 		return capital(b.Detail, b.Primary, b.Replica) // it includes the sentence
 	}
+	if b.State == health.Stopped && b.Detail == "" {
+		return "" // the heading says it all
+	}
 	text := b.Ready.Sentence
 	if b.Detail != "" && !b.Ready.Ready {
 		text += " " + capital(b.Detail, b.Primary, b.Replica)

@@ -49,3 +49,11 @@ func TestThePlanOfAForm(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIncrementIsNotVerifiedBeforeItWasTaken(t *testing.T) {
+	point := invented.M{"id": "1", "kind": "backup", "status": "good", "time": invented.Began, "verified": invented.Began.Add(-time.Hour), "hosts": []string{"a"}}
+	site := invented.Night().WithPast(time.Now()).Set("/guests/ehr-web/restore-points", invented.M{"points": []invented.M{point}})
+	if _, page := get(t, New(site, nil), "/guests/ehr-web/restore-points"); !strings.Contains(page, "yes<small>the backups that it builds on: ") {
+		t.Error(page)
+	}
+}

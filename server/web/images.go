@@ -54,7 +54,7 @@ func viewImages(v *pageRequest) (*view, error) {
 		}
 		b.Images = append(b.Images, row)
 	}
-	return &view{Heading: count(len(all), "image", "images"), Lead: "The cluster copies an ISO image to the hosts that need it. An OVA or a disk image stays on one host, where it is imported.", Body: b}, nil
+	return &view{Heading: capital(countOrNo(len(all), "image", "images")), Lead: "The cluster copies an ISO image to the hosts that need it. An OVA or a disk image stays on one host, where it is imported.", Body: b}, nil
 }
 
 // viewImport is the first step of an import: choose an image, or upload one.

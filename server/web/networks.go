@@ -16,7 +16,7 @@ func viewNetworks(v *pageRequest) (*view, error) {
 	for _, n := range all {
 		failing += b2i(slices.ContainsFunc(n.Hosts, func(h console.NetworkHost) bool { return h.State == console.NetworkFailing }))
 	}
-	o := &view{Heading: "Guests use " + count(len(all), "network", "networks"), Lead: "A guest's hosts exchange test frames in each of its networks.", Body: all}
+	o := &view{Heading: "Guests use " + countOrNo(len(all), "network", "networks"), Lead: "A guest's hosts exchange test frames in each of its networks.", Body: all}
 	if failing > 0 {
 		o.Heading, o.Tone = count(failing, "network is", "networks are")+" failing on a host", toneCritical
 		o.Lead = "Check the bridge and its cable, and " + diagnosis.ReachRemedy + "."

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/health"
+	evaluation "github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/server/api"
@@ -217,7 +218,7 @@ func failureTolerance(c readiness, st status) string {
 		if slices.ContainsFunc(st.Members, func(m member) bool { return m.Name == l.Member && m.State != "alive" }) {
 			continue // it has already failed
 		}
-		if l.Harmless {
+		if l.Harmless && !slices.ContainsFunc(c.Hosts, func(h evaluation.Host) bool { return h.Name == l.Member && !h.MayEnd }) {
 			may = append(may, l.Member)
 		} else {
 			must = append(must, l.Member)

@@ -59,10 +59,14 @@ func viewReports(v *pageRequest) (*view, error) {
 	case slices.ContainsFunc(r.Guests, func(c console.Coverage) bool { return c.Missed() || c.DownSeconds > 0 }):
 		o.Tone = toneWarning
 	}
+	var next string
+	if month := r.Month.AddDate(0, 1, 0); month.Before(time.Now()) {
+		next = month.Format("2006-01")
+	}
 	o.Body = struct {
 		*slareport.Report
 		Shown, Before, Next string
-	}{r, r.Month.Format("2006-01"), r.Month.AddDate(0, -1, 0).Format("2006-01"), r.Month.AddDate(0, 1, 0).Format("2006-01")}
+	}{r, r.Month.Format("2006-01"), r.Month.AddDate(0, -1, 0).Format("2006-01"), next}
 	return o, nil
 }
 

@@ -30,7 +30,7 @@ func viewRestorePoints(v *pageRequest) (*view, error) {
 		return nil, err
 	}
 	o := &view{
-		Heading: name + " has " + count(len(points), "restore point", "restore points"),
+		Heading: name + " has " + countOrNo(len(points), "restore point", "restore points"),
 		Lead:    "Each contains all writes acknowledged before its time. To restore in place, stop the guest first.",
 		Tabs:    backupsTab.links(name),
 	}

@@ -67,7 +67,7 @@ func TestUploadedISOBoots(t *testing.T) {
 	chromium.Do(t, o.tab, "log in", chromedp.Navigate(site+"/images"), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"),
 		chromedp.SendKeys(chromedp.CSS("input[name=password]"), nightLogin))
 	click(".login button.first")
-	waitForText("0 images")
+	waitForText("No images")
 	chromium.Do(t, o.tab, "choose the file", chromedp.WaitEnabled("#upload button"), chromedp.SetUploadFiles("#upload input[type=file]", []string{iso}))
 	click("#upload button.first")
 	waitForText("a, b")

@@ -150,7 +150,7 @@
 
 	localize(document);
 	toEnd(true);
-	for (const t of document.querySelectorAll('#zone')) t.textContent = zone || 'of this browser';
+	for (const t of document.querySelectorAll('#page-zone')) t.textContent = zone || 'of this browser';
 	for (const i of document.querySelectorAll('#readers-zone')) i.value ||= zone || '';
 	const instead = /^#instead-of=(.+)$/.exec(location.hash);
 	if (instead) {
