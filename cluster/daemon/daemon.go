@@ -54,6 +54,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/placement/scheduler"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
 	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/logging"
 	"github.com/pollux-ha/pollux/internal/periodic"
@@ -379,6 +380,10 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 			periodic.Job{Name: "backups", Interval: time.Second / 2, StartDue: d.guests.Backups.StartDue},
 			periodic.Job{Name: "snapshots", Interval: time.Second / 2, StartDue: d.guests.Snapshots.StartDue},
 			periodic.Job{Name: "restore points in use", Interval: time.Second / 2, StartDue: d.guests.Catalog.PublishUse},
+			periodic.Job{Name: "throttling", Interval: time.Second / 4, StartDue: func(context.Context) error {
+				cpuyield.NoGuests.Store(len(d.supervisors.Processes()) == 0)
+				return nil
+			}},
 			periodic.Job{Name: "drills", Interval: 2 * time.Second, StartDue: d.guests.Drills.StartDue})
 		d.tasks.Go(func() { d.keyring.Run(d.ctx) })
 		d.tasks.Go(func() { d.guests.Catalog.Run(d.ctx) })

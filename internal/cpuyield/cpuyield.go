@@ -6,6 +6,7 @@ package cpuyield
 
 import (
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,6 +21,9 @@ const (
 	contentionPeriod  = 50 * time.Millisecond
 	maxContendedSleep = 2 * checkInterval // a piece that seems longer was mostly a wait for something else
 )
+
+// NoGuests is set by a daemon while its host runs no guest and no replica. Its work then has nothing to yield to.
+var NoGuests atomic.Bool
 
 // Others are the threads that take priority.
 type Others interface {
@@ -53,7 +57,7 @@ func nanosleep(d time.Duration) {
 
 // Yield is called between two pieces of work. The caller must hold no mutex that others may need.
 func (w *Worker) Yield() {
-	if w.others == nil {
+	if w.others == nil || NoGuests.Load() {
 		return
 	}
 	now := w.now()

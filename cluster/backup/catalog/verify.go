@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/internal/throttle"
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
@@ -79,6 +80,22 @@ func (c *Catalog) siblings(l Location) (dirs []string) {
 	return dirs
 }
 
+// yieldToReaders wraps a verification's progress function. While this host restores from any point, the verification
+// works only a tenth of the time.
+func (c *Catalog) yieldToReaders(ctx context.Context, progress func(done, total int64)) func(done, total int64) {
+	const slice = 50 * time.Millisecond
+	resumed := time.Now()
+	return func(done, total int64) {
+		if progress(done, total); time.Since(resumed) < slice {
+			return
+		}
+		if len(c.usedHere()) > 0 {
+			throttle.Sleep(ctx, 9*slice)
+		}
+		resumed = time.Now()
+	}
+}
+
 func (c *Catalog) verify(ctx context.Context, l Location) error {
 	results, err := c.read(ctx, l, func(ctx context.Context, dir fsproxy.Dir, progress func(int64, int64)) ([]restorepoint.Point, error) {
 		if l.Snapshot != nil && l.Snapshot.Memory {
@@ -90,7 +107,7 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 			err := snapshotstore.VerifyReflink(ctx, dir, l.Guest, c.siblings(l), progress)
 			return snapshotstore.ScanReflink(dir, l.Directory, l.Guest), err
 		}
-		return backupstore.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress, c.deps.Keyring.Keys())
+		return backupstore.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, c.yieldToReaders(ctx, progress), c.deps.Keyring.Keys())
 	})
 	outage := unreadable(err)
 	if err != nil && (outage == "" || ctx.Err() != nil) {

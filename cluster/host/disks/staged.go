@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/settings"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
 	"github.com/pollux-ha/pollux/storage/blockdev"
 	"github.com/pollux-ha/pollux/storage/cbt"
 	"github.com/pollux-ha/pollux/storage/durable"
@@ -144,6 +145,9 @@ func createFile(path string) (*os.File, error) {
 // preallocated so that it stays writable on a full file system.
 func Shareable(name string) bool { return !strings.HasSuffix(strings.TrimSuffix(name, ".raw"), "vars") }
 
+// idleFlushBytes is how much is flushed at once while no guest's flush can be delayed by that.
+const idleFlushBytes = 16 << 20
+
 // writeFrom sets the size of an empty file, and durably writes a source's data to it.
 func writeFrom(ctx context.Context, f *os.File, size int64, from backupstore.Source, progress func(at int64)) error {
 	if raw, _ := from.(backupstore.Raw); raw.Local() != nil && Shareable(f.Name()) {
@@ -156,6 +160,9 @@ func writeFrom(ctx context.Context, f *os.File, size int64, from backupstore.Sou
 	}
 	var writeback durable.Flusher
 	err := backupstore.Walk(ctx, from, func(data []byte, off int64) error {
+		if writeback.Batch = 0; cpuyield.NoGuests.Load() {
+			writeback.Batch = idleFlushBytes
+		}
 		_, err := f.WriteAt(data, off)
 		if err == nil {
 			err = writeback.Wrote(f, len(data))
