@@ -3,6 +3,7 @@ package dataplane
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"sync"
@@ -31,12 +32,16 @@ type backups struct {
 	refreshing atomic.Bool // see refreshTracking
 }
 
-var errBackupStopped = errors.New("the backup was cancelled by a user")
+var errBackupStopped = errors.New("the backup was cancelled")
 
 // stop cancels the running backup, if any.
-func (b *backups) stop() {
-	if b.cancel != nil {
-		b.cancel(errBackupStopped)
+func (b *backups) stop(reason string) {
+	switch {
+	case b.cancel == nil:
+	case reason == "":
+		b.cancel(fmt.Errorf("%w by a user", errBackupStopped))
+	default:
+		b.cancel(fmt.Errorf("%w: %s", errBackupStopped, reason))
 	}
 }
 
@@ -160,7 +165,7 @@ func (p *process) backUp(o ipc.Command, f *os.File) {
 		scanned, err := copyAll(ctx, to, options)
 		warnings := p.reportTracking(scanned)
 		if err != nil && errors.Is(context.Cause(ctx), errBackupStopped) {
-			err = errBackupStopped
+			err = context.Cause(ctx)
 		}
 		for _, f := range files {
 			if f != nil {

@@ -195,12 +195,12 @@ func TestBackupIsStopped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stop := ipc.Command{Kind: ipc.CommandBackupStop}
+	stop := ipc.Command{Kind: ipc.CommandBackupStop, Reason: "its target hangs"}
 	p.executeCommand(stop, nil) // there is none
 	p.backUp(ipc.Command{Path: "/deaf", Files: 1, Stream: true}, deaf)
 	p.executeCommand(stop, nil)
 	p.watchers.Wait()
-	if b := p.backups.last; !b.Done || b.Error != errBackupStopped.Error() {
+	if b := p.backups.last; !b.Done || b.Error != "the backup was cancelled: its target hangs" {
 		t.Errorf("%+v", b)
 	}
 	p.executeCommand(stop, nil) // it is over

@@ -171,7 +171,7 @@ func (p *process) executeCommand(o ipc.Command, file *os.File) {
 		p.events.Note(audit.GuestStop, map[string]any{"reason": "it is suspended", "suspended": true})
 		e.Suspend()
 	case ipc.CommandBackupStop:
-		p.backups.stop()
+		p.backups.stop(o.Reason)
 	case ipc.CommandFork:
 		p.serveFork(o.Fork, file)
 		file = nil

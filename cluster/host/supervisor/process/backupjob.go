@@ -50,15 +50,15 @@ func (j *BackupJob) Stop() error {
 	case <-j.done:
 		return nil
 	default:
-		return j.process.StopBackup()
+		return j.process.StopBackup("")
 	}
 }
 
-// StopBackup cancels the process's running backup.
-func (p *Process) StopBackup() error {
+// StopBackup cancels the process's running backup. reason is "" if a user has asked for that.
+func (p *Process) StopBackup(reason string) error {
 	if !p.Supports(ipc.CommandBackupStop) {
 		return errors.New("the guest's process runs an earlier version, which can't stop a backup")
 	}
-	p.SendKind(ipc.CommandBackupStop)
+	p.Send(ipc.Command{Kind: ipc.CommandBackupStop, Reason: reason})
 	return nil
 }
