@@ -137,17 +137,8 @@ func showCost(cmd *cobra.Command, w io.Writer, c *console.BackupCost) {
 	if c == nil {
 		return
 	}
-	basis := "assumed"
-	if c.Measured {
-		basis = "measured"
-	}
-	size := func(n int64) string { return bytesText(uint64(n)) }
-	fmt.Fprintf(w, "estimated space: up to %s, for %s of data and %s of changes a day (%s)", size(c.Bytes), size(c.FullBytes), size(c.DailyBytes), basis)
-	if c.FreeBytes != nil {
-		fmt.Fprintf(w, "; %s are free", size(*c.FreeBytes))
-	}
-	if fmt.Fprintln(w); !c.Fits() {
-		warn(cmd, []string{"the backups may not fit: shorten the retention or the lock, or add space"})
+	if fmt.Fprintln(w, "estimated space:", c); !c.Fits() {
+		warn(cmd, []string{backupplan.MayNotFit})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -13,10 +14,16 @@ func consequences(response json.RawMessage) string {
 	var answer struct {
 		Warnings []string                `json:"warnings"`
 		Change   console.RetentionEffect `json:"change"`
+		Cost     *console.BackupCost     `json:"cost"`
 	}
 	text := lostWithIt(response)
 	if json.Unmarshal(response, &answer) == nil && len(answer.Warnings)+len(answer.Change.Warnings) > 0 {
 		text += " Warning: " + strings.Join(append(answer.Warnings, answer.Change.Warnings...), "; ") + "."
+	}
+	if c := answer.Cost; c != nil {
+		if text += " Estimated space: " + c.String() + "."; !c.Fits() {
+			text += " Warning: " + backupplan.MayNotFit + "."
+		}
 	}
 	return strings.TrimSpace(text)
 }

@@ -1,11 +1,13 @@
 package backupplan
 
 import (
+	"fmt"
 	"math"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/internal/schedule"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 const (
@@ -40,6 +42,22 @@ func (c Cost) Plus(o Cost) Cost {
 
 // Fits reports whether the target has the space, as far as that is known.
 func (c Cost) Fits() bool { return c.FreeBytes == nil || c.Bytes-c.UsedBytes <= *c.FreeBytes }
+
+// MayNotFit is the warning unless Fits.
+const MayNotFit = "the backups may not fit: shorten the retention or the lock, or add space"
+
+func (c Cost) String() string {
+	basis := "assumed"
+	if c.Measured {
+		basis = "measured"
+	}
+	size := func(n int64) string { return textfmt.Size(uint64(n)) }
+	text := fmt.Sprintf("up to %s, for %s of data and %s of changes a day (%s)", size(c.Bytes), size(c.FullBytes), size(c.DailyBytes), basis)
+	if c.FreeBytes != nil {
+		text += fmt.Sprintf("; %s are free", size(*c.FreeBytes))
+	}
+	return text
+}
 
 // Estimate returns the cost of a complete plan for a guest with dataBytes on its disks, and with these backups, oldest
 // first. It assumes that the data does not compress, and that no change overwrites another.
