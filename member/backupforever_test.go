@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -98,4 +100,30 @@ func TestBackupsTakeTurns(t *testing.T) {
 		p.ok(p.w.client.StopBackup(ctx, name, console.BackupOrder{}))
 	}
 	p.w.finds("j", "its turn has come", func(g *console.Guest) bool { return g.Backups.Running != nil && g.Backups.Waiting == "" })
+}
+
+// A target is too full for another backup. A shorter retention frees space all the same.
+func TestAFullTargetIsPruned(t *testing.T) {
+	t.Parallel()
+	const size = 4 << 20
+	s := newLoneSite(t, "a")
+	if err := unix.Mount("tmpfs", s.plans, "tmpfs", 0, "size=19m"); err != nil {
+		t.Skipf("needs to mount: %v", err)
+	}
+	t.Cleanup(func() { unix.Unmount(s.plans, unix.MNT_DETACH) })
+	disk := s.plansGuest("g", size, 0)
+	backUp := func() {
+		rand.Read(disk)
+		s.ok(nil, os.WriteFile(filepath.Join(s.plans, backupHolds+"g"), disk, 0o600))
+		s.runsPlan("g")
+	}
+	for _, want := range [][]int{{1}, {1, 2}, {1, 2, 3}} {
+		backUp()
+		s.keepsBackups(want...)
+		s.sees("the backup has ended", func(g *console.Guest) bool { return !g.Backups.Wanted })
+	}
+	s.ok(s.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: s.plans, When: "every 366d", Keep: 1}}))
+	backUp()
+	s.keepsBackups(4)
+	s.restoresTo(console.RestoreRequest{Directory: s.plans}, disk)
 }

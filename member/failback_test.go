@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -20,7 +21,7 @@ type loneSite struct {
 	plans, depot string
 }
 
-func newLoneSite(t *testing.T, host string) loneSite {
+func newLoneSite(t *testing.T, host string, configure ...func(*config.Config)) loneSite {
 	top, err := os.MkdirTemp("/var/tmp", "pollux-site") // no host lets people write into a file system of its own, as the test's is
 	if err != nil {
 		t.Fatal(err)
@@ -28,6 +29,9 @@ func newLoneSite(t *testing.T, host string) loneSite {
 	t.Cleanup(func() { os.RemoveAll(top) })
 	s := loneSite{newMachine(t, host), filepath.Join(top, "plans"), filepath.Join(top, "depot")}
 	s.cfg.APIAddress = freeAddress(t)
+	for _, change := range configure {
+		change(s.cfg)
+	}
 	s.ok(Init(s.cfg))
 	s.ok(nil, os.Mkdir(s.plans, 0o700))
 	s.ok(nil, os.Mkdir(s.depot, 0o700))

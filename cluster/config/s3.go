@@ -1,12 +1,16 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/pelletier/go-toml/v2"
+
 	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfile"
 	"github.com/pollux-ha/pollux/storage/s3dir"
 )
 
@@ -38,4 +42,22 @@ func (b Buckets) Find(target string) (store s3dir.Store, prefix string, err erro
 		err = fmt.Errorf("the host's configuration has no section [s3.%s]", name)
 	}
 	return store, prefix, err
+}
+
+// LoadBuckets reads only the sections [s3.NAME] of a configuration file, which need not have others.
+func LoadBuckets(path string) (Buckets, error) {
+	b, err := textfile.ReadFile(path, MaxBytes)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	var c struct {
+		S3 Buckets `toml:"s3"`
+	}
+	if err = toml.Unmarshal(textfile.Decode(b), &c); err != nil {
+		err = explain(err, b)
+	}
+	if err = cmp.Or(err, c.S3.validate()); err != nil {
+		return nil, fmt.Errorf("%s: %w: %w", path, ErrInvalid, err)
+	}
+	return c.S3, nil
 }

@@ -12,7 +12,7 @@ func (s Settings) Level() int {
 	if s.From == nil {
 		return 0
 	}
-	return max(s.From.Level(), retention.LockLevel(s.From.LockSeconds))
+	return max(s.From.Level(), retention.LockLevel(s.From.LockSeconds), backupplan.TargetLevel(s.From.Directory), backupplan.TargetLevel(s.From.ReuseBackups))
 }
 
 // Shortens reports whether complete settings keep or lock less than old.

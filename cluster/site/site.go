@@ -91,11 +91,11 @@ func (s *Settings) Complete() error {
 	case s.To != nil:
 		errs = append(errs, s.To.check())
 	default:
-		errs = append(errs, errdefs.At("directory", backupplan.CheckDirectory(s.From.Directory)), s.From.CheckCounts())
+		errs = append(errs, errdefs.At("directory", backupplan.CheckTarget(s.From.Directory)), s.From.CheckCounts())
 		errs = append(errs, errdefs.At("keep_seconds", complete(&s.From.KeepSeconds, DefaultKeep, "the retention of site copies")))
 		errs = append(errs, errdefs.At("lock_seconds", retention.CheckLock(s.From.LockSeconds)))
 		if s.From.ReuseBackups != "" {
-			errs = append(errs, errdefs.At("reuse_backups", backupplan.CheckDirectory(s.From.ReuseBackups)))
+			errs = append(errs, errdefs.At("reuse_backups", backupplan.CheckTarget(s.From.ReuseBackups)))
 		}
 		if s.From.QuotaBytes <= 0 {
 			errs = append(errs, errdefs.At("quota_bytes", errors.New("specify a quota: the disk space that the site's copies may use")))

@@ -92,7 +92,7 @@ func (p *app) diskImportCommand() *cobra.Command {
 	cmd := p.diskJob("import IMAGE FILE", "Convert a disk image to a raw disk",
 		`IMAGE is a disk image from another hypervisor, optionally compressed (gzip, xz, zstd, bzip2), or an OVA. FILE appears
 only when it is complete. To resume an interrupted import, run the same command again. With --force, FILE can be a block
-device at least as large as the disk.
+device at least as large as the disk. IMAGE can also be the index of a backup, in a directory or at s3:NAME/PREFIX.
 
 The format is detected automatically. Use --format raw for the raw disk of an untrusted guest, which could have written
 data that looks like another format.`, 2,
@@ -119,7 +119,7 @@ data that looks like another format.`, 2,
 	salvageFlag(cmd, &o.image.Salvage)
 	virtioWinFlag(cmd.Flags(), &iso)
 	o.forceFlag(cmd)
-	return p.withKeys(cmd, &o.image.Keys)
+	return p.withKeys(withBucket(cmd, &o.image.Bucket), &o.image.Keys)
 }
 
 func (p *app) diskExportCommand() *cobra.Command {
@@ -202,5 +202,5 @@ func (p *app) diskInfoCommand() *cobra.Command {
 			return diskimage.Inspect(cmd.Context(), args[0], o.image)
 		})
 	cmd.Flags().StringVar(&o.format, "format", "", "image format (default: detect)")
-	return p.withKeys(cmd, &o.image.Keys)
+	return p.withKeys(withBucket(cmd, &o.image.Bucket), &o.image.Keys)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/operations/origin"
 	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/names"
 )
 
 var StartBackup = declare(Declaration{
@@ -21,6 +22,8 @@ var StartBackup = declare(Declaration{
 	o := dispatch.Request{Path: q.Directory, NoFreeze: q.NoFreeze, AllowUnencrypted: q.AllowUnencrypted}
 	if q.Series {
 		c.what = dispatch.BackupSeries
+	} else if names.IsObjectPath(q.Directory) {
+		return nil, console.Errorf(console.CodeRefused, "%v", backupstore.ErrRawObject)
 	} else if c.d.Keyring().Keys().Enabled() {
 		return nil, console.Errorf(console.CodeRefused, "%v", backupstore.ErrRawEncrypted)
 	}

@@ -2,6 +2,7 @@ package fsproxy
 
 import (
 	"cmp"
+	"io"
 	"io/fs"
 	"slices"
 	"sync"
@@ -66,7 +67,7 @@ func (f *remoteFile) read(op op, p []byte, offset int64) (int, error) {
 	if err := f.flush(); err != nil {
 		return 0, err
 	}
-	if f.readOnly && op == opReadAt && isBlock(p) && f.readahead.read(f, p, offset) {
+	if f.readOnly && op == opReadAt && f.readahead.Read(direct{f}, p, offset) {
 		return len(p), nil
 	}
 	return f.transfer(op, p, offset)
@@ -120,21 +121,29 @@ func (f *remoteFile) transfer(op op, p []byte, offset int64) (n int, err error) 
 	return n, nil
 }
 
-// readahead serves a session's sequential readers. Their files must not change while they are open.
-type readahead struct {
+// direct reads a file without readahead.
+type direct struct{ *remoteFile }
+
+func (f direct) ReadAt(p []byte, off int64) (int, error) { return f.transfer(opReadAt, p, off) }
+
+// Readahead serves a session's sequential readers of blocks. Their files must not change while they are open.
+type Readahead struct {
 	mu      sync.Mutex
 	streams [readaheadStreams]stream
 	oldest  int
 }
 
 type stream struct {
-	file            *remoteFile
+	file            io.ReaderAt
 	next            int64  // offset
 	prefetched, buf []byte // the data from next on, and its backing array
 }
 
-// read reports whether it has filled p. It leaves errors to a direct read, because they may lie beyond p.
-func (r *readahead) read(f *remoteFile, p []byte, offset int64) bool {
+// Read reports whether it has filled p. It leaves errors to a direct read, because they may lie beyond p.
+func (r *Readahead) Read(f io.ReaderAt, p []byte, offset int64) bool {
+	if !isBlock(p) {
+		return false
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i := slices.IndexFunc(r.streams[:], func(s stream) bool { return s.file == f && s.next == offset })
@@ -146,7 +155,7 @@ func (r *readahead) read(f *remoteFile, p []byte, offset int64) bool {
 	s := &r.streams[i]
 	if len(s.prefetched) < len(p) {
 		s.buf = slices.Grow(s.buf[:0], readaheadBlocks*len(p))
-		n, _ := f.transfer(opReadAt, s.buf[:readaheadBlocks*len(p)], offset)
+		n, _ := f.ReadAt(s.buf[:readaheadBlocks*len(p)], offset)
 		if s.prefetched = s.buf[:n]; n < len(p) {
 			return false
 		}

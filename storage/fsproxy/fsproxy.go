@@ -60,6 +60,8 @@ type Retainer interface {
 	Retain(name string, until time.Time) error
 	// CheckRetain returns an error if the storage is not set up for that.
 	CheckRetain() error
+	// Upload creates a file of any size, which is locked until a time unless that is zero.
+	Upload(name string, from *io.SectionReader, retainUntil time.Time) error
 }
 
 // ErrRetained means that a Retainer refuses to delete a file.

@@ -34,7 +34,7 @@ type session struct {
 	path         string
 	unwatch      func() bool
 	drained      chan struct{} // closed when the helper has cleaned up after a failure
-	readahead    readahead
+	readahead    Readahead
 	pendingSince atomic.Pointer[time.Time] // of the operation in progress
 
 	mu      sync.Mutex // held during an operation

@@ -69,7 +69,6 @@ func (d *Dir) Name() string                               { return d.store.Bucke
 func (d *Dir) Stalled() time.Duration                     { return d.watch.Stalled() }
 func (d *Dir) Close() error                               { return nil }
 func (d *Dir) FS() fs.FS                                  { return dirFS{d} }
-func (d *Dir) Space() (free, total uint64, err error)     { return 0, 0, nil }
 func (d *Dir) MountPoint() (string, error)                { return "", nil }
 func (d *Dir) Chtimes(string, time.Time, time.Time) error { return errors.ErrUnsupported }
 func (d *Dir) Open(name string) (fsproxy.File, error)     { return d.OpenFile(name, os.O_RDONLY, 0) }

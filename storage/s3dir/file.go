@@ -68,6 +68,18 @@ func (f *file) Seek(offset int64, whence int) (int64, error) {
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
+	if f.size > maxCachedFile && !f.isPack() && f.readahead.Read(direct{f}, p, off) { // a qcow2 image is read block by block
+		return len(p), nil
+	}
+	return direct{f}.ReadAt(p, off)
+}
+
+func (f *file) isPack() bool { return strings.HasSuffix(path.Dir(f.key), ".packs") }
+
+// direct reads a file without readahead.
+type direct struct{ *file }
+
+func (f direct) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 || off >= f.size {
 		return 0, io.EOF
 	}
@@ -100,7 +112,7 @@ var cache struct {
 }
 
 func (f *file) fetch(p []byte, off int64) error {
-	if f.size > maxCachedFile || strings.HasSuffix(path.Dir(f.key), ".packs") {
+	if f.size > maxCachedFile || f.isPack() {
 		return f.get(f.object, p, off)
 	}
 	key := cacheKey{f.store.Endpoint, f.store.Bucket, f.key, f.version, f.etag}

@@ -4,10 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5" // S3 requires it for buckets with Object Lock
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -35,6 +31,8 @@ type session struct {
 	client  minio.Core
 	store   Store
 	watch   *stallWatch
+
+	readahead fsproxy.Readahead
 
 	mu       sync.Mutex
 	listings map[string]map[string]object // by prefix and name; the latest, with this session's changes
@@ -169,24 +167,10 @@ func (s *session) note(o object) {
 
 // put creates an object. It fails with fs.ErrExist if the key has another one.
 func (s *session) put(key string, content []byte, retainUntil time.Time) error {
-	options := minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
-	if !retainUntil.IsZero() {
-		options.Mode, options.RetainUntilDate = minio.Compliance, wholeSecond(retainUntil)
-	}
-	digest, sha := md5.Sum(content), ""
-	if strings.HasPrefix(s.store.Endpoint, "http:") { // without TLS, the signature must cover the content
-		sum := sha256.Sum256(content)
-		sha = hex.EncodeToString(sum[:])
-	}
-	send := func(options minio.PutObjectOptions) (minio.UploadInfo, error) {
-		return s.client.PutObject(s.ctx, s.store.Bucket, key, bytes.NewReader(content), int64(len(content)), base64.StdEncoding.EncodeToString(digest[:]), sha, options)
-	}
-	exclusive := options
-	exclusive.SetMatchETagExcept("*")
-	info, err := send(exclusive)
-	if minio.ToErrorResponse(err).StatusCode == http.StatusNotImplemented { // a server without conditional writes
-		info, err = send(options)
-	}
+	digest, sha, _ := s.digests(bytes.NewReader(content)) // that can't fail
+	info, err := exclusively(putOptions(retainUntil), func(options minio.PutObjectOptions) (minio.UploadInfo, error) {
+		return s.client.PutObject(s.ctx, s.store.Bucket, key, bytes.NewReader(content), int64(len(content)), digest, sha, options)
+	})
 	if err = s.outcome(err); errors.Is(err, fs.ErrExist) {
 		return s.checkOwn(key, content)
 	} else if err != nil {

@@ -21,6 +21,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,6 +36,8 @@ const (
 	maxCredentialsBytes, maxCABytes = 64 << 10, 1 << 20
 	// stallTimeout ends a connection that has neither sent nor received anything.
 	stallTimeout = time.Minute
+	// giveUpAfter ends the retries of requests that time out.
+	giveUpAfter = 3 * stallTimeout
 	// attempts is how often a request is made. Together the pauses take about 5 seconds.
 	attempts = 10
 )
@@ -50,6 +53,8 @@ type Store struct {
 	CredentialsFile string `toml:"credentials_file"`
 	// CAFile replaces the system's certificate authorities.
 	CAFile string `toml:"ca_file,omitempty"`
+	// QuotaMiB is the bucket's capacity, for estimates and alarms. It is not enforced. 0 means that it is unknown.
+	QuotaMiB uint32 `toml:"quota_mib,omitempty"`
 }
 
 // Validate checks the settings without reading any file.
@@ -166,6 +171,7 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 // stallWatch measures how long a session's requests have gone without any response.
 type stallWatch struct {
 	http.RoundTripper
+	gaveUp atomic.Bool
 
 	mu      sync.Mutex
 	pending int
@@ -173,6 +179,9 @@ type stallWatch struct {
 }
 
 func (w *stallWatch) RoundTrip(r *http.Request) (*http.Response, error) {
+	if w.gaveUp.Load() {
+		return nil, fmt.Errorf("the server has not responded for %v", giveUpAfter)
+	}
 	w.mu.Lock()
 	w.pending, w.since = w.pending+1, cmp.Or(w.since, time.Now())
 	w.mu.Unlock()
@@ -183,6 +192,8 @@ func (w *stallWatch) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.since = time.Now()
 	} else if err == nil {
 		w.since = time.Time{}
+	} else if errors.Is(err, os.ErrDeadlineExceeded) && time.Since(w.since) >= giveUpAfter {
+		w.gaveUp.Store(true)
 	}
 	return response, err
 }

@@ -141,12 +141,17 @@ func (t *attempt) run(ctx, work context.Context) {
 		return nil
 	})
 	t.task.End(failure)
-	if err == nil && failure == nil {
+	measures := t.jobKind.planKind == backupplan.PlanKind
+	if err == nil && failure != nil && measures {
+		err = t.recordSpace(ctx)
+	}
+	// A full target may never get another good backup unless the expired ones are deleted first.
+	if space := t.State(&t.guest).Space; err == nil && (failure == nil || space != nil && space.Low && t.folder != "" && work.Err() == nil) {
 		undeleted := t.jobKind.prune(t, ctx)
 		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
-	}
-	if err == nil && t.jobKind.planKind == backupplan.PlanKind {
-		err = t.recordSpace(ctx)
+		if err == nil && measures {
+			err = t.recordSpace(ctx)
+		}
 	}
 	if err != nil {
 		t.deps.Log.Info("the result of a scheduled backup could not be recorded", zap.String("guest", name), zap.Error(err))

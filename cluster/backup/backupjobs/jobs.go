@@ -2,8 +2,8 @@
 // what is due on which host. Snapshot schedules run in the same way (snapshots.go).
 //
 // Invariants: A planned backup starts only after the cluster has committed this host's claim, and is aborted if the
-// claim is lost. Old backups are deleted only after a new good one is recorded and the remaining ones have been
-// verified. A hung file system blocks only the backups into its directory, not other backups or the daemon's shutdown.
+// claim is lost. Old backups are deleted only after a new good one is recorded or their target is full, and once the
+// remaining ones have been verified. A hung file system blocks only the backups into its directory, not other backups or the daemon's shutdown.
 package backupjobs
 
 import (
@@ -102,7 +102,16 @@ func (j *Jobs) Supported(p backupplan.Plan) backupplan.Plan {
 	if !j.packs() {
 		return p.Chained()
 	}
+	p.ChainChosen = p.FullEvery == backupplan.ChainLength
 	return p
+}
+
+// upgraded applies Plan.Upgraded to a state that was just read, if the cluster's level allows it.
+func (j *Jobs) upgraded(s backupplan.State) backupplan.State {
+	if s.Plan != nil && s.Plan.Plan != s.Plan.Upgraded() && j.packs() {
+		s.Plan.Plan = s.Plan.Upgraded()
+	}
+	return s
 }
 
 // State returns the replicated backup state of a guest.
@@ -121,7 +130,7 @@ func (j *Jobs) current(a *raftstate.Assignment) (s backupplan.State, record docs
 
 func (j *Jobs) read(a *raftstate.Assignment) (s backupplan.State, record docstore.Document) {
 	record = j.deps.Node.Document(j.jobKind.recordKind, a.Guest)
-	return j.jobKind.read(a, j.deps.Node.Document(j.jobKind.planKind, a.Guest), record), record
+	return j.upgraded(j.jobKind.read(a, j.deps.Node.Document(j.jobKind.planKind, a.Guest), record)), record
 }
 
 // update changes the record of a guest, retrying until it succeeds or ctx ends. change may be called repeatedly, so it
@@ -295,7 +304,7 @@ func (j *Jobs) StopLocal(ctx context.Context, guest, by string) error {
 		mine.cancel(errStopped)
 		return nil
 	}
-	return j.deps.DiskJobs.StopBackup(ctx, guest, by)
+	return j.deps.DiskJobs.StopBackup(ctx, guest, by, "")
 }
 
 var (

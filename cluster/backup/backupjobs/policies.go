@@ -25,7 +25,9 @@ import (
 func (j *Jobs) policies() (all []backupplan.PostedPolicy) {
 	for _, d := range j.deps.Node.Documents(backupplan.PolicyKind) {
 		if p, err := docstore.Read[backupplan.PostedPolicy](d); err == nil {
-			p.Version = d.Version
+			if p.Version = d.Version; j.packs() {
+				p.Plan = p.Plan.Upgraded()
+			}
 			all = append(all, p)
 		}
 	}
@@ -60,7 +62,7 @@ func (j *Jobs) change(a *raftstate.Assignment, policies []backupplan.PostedPolic
 		policies = nil
 	}
 	d := j.deps.Node.Document(backupplan.PlanKind, a.Guest)
-	s := backupplan.Read(a, d, docstore.Document{})
+	s := j.upgraded(backupplan.Read(a, d, docstore.Document{}))
 	return Change{a, s.Plan, s.Under(policies, tags, time.Now().UTC()), d}
 }
 

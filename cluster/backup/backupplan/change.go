@@ -10,7 +10,7 @@ import (
 
 // Level returns the cluster level that the plan needs.
 func (p Plan) Level() int {
-	if p.FullEvery == 0 {
+	if p.FullEvery == 0 || p.ChainChosen {
 		return PackedLevel
 	}
 	return max(p.Calendar.Level(), retention.LockLevel(p.LockSeconds), TargetLevel(p.Directory))
@@ -18,7 +18,16 @@ func (p Plan) Level() int {
 
 // Chained returns the plan for a cluster below PackedLevel.
 func (p Plan) Chained() Plan { // until level 6
-	p.FullEvery = cmp.Or(p.FullEvery, ChainLength)
+	p.FullEvery, p.ChainChosen = cmp.Or(p.FullEvery, ChainLength), false
+	return p
+}
+
+// Upgraded returns a stored plan as it applies from PackedLevel on. Earlier releases stored their default chain length in
+// every plan, which must not keep costing full backups.
+func (p Plan) Upgraded() Plan { // before level 6
+	if p.FullEvery == ChainLength && !p.ChainChosen {
+		p.FullEvery = 0
+	}
 	return p
 }
 

@@ -146,3 +146,11 @@ func TestRestoreOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheEarlierDefaultIsUpgraded(t *testing.T) {
+	for p, want := range map[Plan]int{{FullEvery: ChainLength}: 0, {FullEvery: ChainLength, ChainChosen: true}: ChainLength, {FullEvery: 3}: 3} {
+		if got := p.Upgraded().FullEvery; got != want || (p.Level() == PackedLevel) != p.ChainChosen {
+			t.Errorf("%+v: %d, level %d", p, got, p.Level())
+		}
+	}
+}

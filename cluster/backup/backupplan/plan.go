@@ -59,6 +59,8 @@ type Plan struct {
 	// FullEvery is the number of backups in a series. The first one is a full backup. With 0, one series
 	// continues for good, and its backups expire one by one.
 	FullEvery int `json:"full_every,omitempty"`
+	// ChainChosen is set by the daemon, and tells a FullEvery of ChainLength from the default of earlier releases.
+	ChainChosen bool `json:"chain_chosen,omitempty"`
 	// Check verifies each backup before it counts as good.
 	Check bool `json:"check,omitempty"`
 	// NoFreeze leaves the guest's file systems unfrozen.
@@ -96,13 +98,16 @@ func (p Plan) check() (s schedule.Schedule, err error) {
 	return schedule.Parse(p.When, p.Zone)
 }
 
-// CheckTarget is CheckDirectory, but also accepts a location in object storage.
+// CheckTarget returns an error unless dir is a valid path of a backup directory, or a location in object storage.
 func CheckTarget(dir string) error {
 	if names.IsObjectPath(dir) {
 		_, _, err := names.ObjectPath(dir)
 		return err
 	}
-	return CheckDirectory(dir)
+	if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil {
+		return fmt.Errorf("%s is not a normalized absolute path of a directory on the host that writes the backup", textfmt.Shell(dir))
+	}
+	return nil
 }
 
 // TargetLevel returns the cluster level that a directory or a location in object storage needs.
@@ -111,14 +116,6 @@ func TargetLevel(dir string) int {
 		return PackedLevel
 	}
 	return 0
-}
-
-// CheckDirectory returns an error if dir is not a valid path for a backup directory.
-func CheckDirectory(dir string) error {
-	if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil {
-		return fmt.Errorf("%s is not a normalized absolute path of a directory on the host that writes the backup", textfmt.Shell(dir))
-	}
-	return nil
 }
 
 // Sources returns the hosts that hold a complete copy of a guest's disks. The replica's host comes first, because a

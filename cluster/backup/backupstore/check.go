@@ -48,6 +48,50 @@ func Check(ctx context.Context, path string, progress func(done, total int64), k
 		return nil, err
 	}
 	defer dir.Close()
+	all, err := CheckIn(ctx, dir, only, progress, keys)
+	if errors.Is(err, errNone) {
+		err = fmt.Errorf("%s: %w", path, err)
+	}
+	return all, err
+}
+
+// CheckIn is Check for an open directory, or for only one of its images. If the directory has no images, it checks
+// those of its subdirectories, which are a plan's folders.
+func CheckIn(ctx context.Context, dir fsproxy.Dir, only string, progress func(done, total int64), keys encryption.Keys) ([]Checked, error) {
+	all, err := checkFolder(ctx, dir, only, progress, keys)
+	if err != nil || len(all) > 0 {
+		return all, err
+	}
+	entries, err := fs.ReadDir(dir.FS(), ".")
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if !e.IsDir() {
+			continue
+		}
+		folder, err := dir.OpenRoot(e.Name())
+		if errors.Is(err, fs.ErrPermission) { // such as lost+found
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		more, err := checkFolder(ctx, folder, "", progress, keys)
+		if err = cmp.Or(err, folder.Close()); err != nil {
+			return nil, err
+		}
+		for _, c := range more {
+			c.File = e.Name() + "/" + c.File
+			all = append(all, c)
+		}
+	}
+	if len(all) == 0 {
+		return nil, errNone
+	}
+	return all, nil
+}
+
+func checkFolder(ctx context.Context, dir fsproxy.Dir, only string, progress func(done, total int64), keys encryption.Keys) ([]Checked, error) {
 	c := check{ctx: ctx, dir: dir, keys: keys, known: make(map[string]*checkedImage), progress: progress}
 	if only != "" {
 		if chain, err := openChain(dir, only, keys); err == nil {
@@ -67,11 +111,8 @@ func Check(ctx context.Context, path string, progress func(done, total int64), k
 		}
 		c.all(files)
 	}
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	if len(c.order) == 0 {
-		return nil, fmt.Errorf("%s: %w", path, errNone)
+	if err := cmp.Or(ctx.Err(), dir.Err()); err != nil {
+		return nil, err
 	}
 	all := make([]Checked, len(c.order))
 	for i, name := range c.order {

@@ -186,7 +186,7 @@ func TestAnEncryptedCopyResumes(t *testing.T) {
 		if d, err = p.to.Expect(t.Context(), parcel); err != nil || d.Missing() != 0 {
 			t.Fatalf("%+v, %v", d, err)
 		}
-		p.gives(cmp.Or(p.to.Inspect(t.Context(), d), p.to.Admit(t.Context(), d)), "", number)
+		p.gives(cmp.Or(p.to.Inspect(t.Context(), d), p.to.Admit(t.Context(), d, 0)), "", number)
 		p.hides(p.to.Dir.Name(), disk)
 		p.restores(filepath.Join(p.to.Dir.Name(), d.folder, parcel.File(parcel.Images[0])+encryptedSuffix), p.to.Keys, disk)
 	}

@@ -68,6 +68,8 @@ type Folders struct {
 	// FormerNames are the owner's earlier names. Its folders from those times keep them.
 	FormerNames []string
 	Keys        encryption.Keys
+	// Staging has the incoming images of a Transfer if Dir is in object storage. It is nil otherwise.
+	Staging fsproxy.Dir
 }
 
 // GuestOf returns the guest's name in that of a folder.

@@ -298,6 +298,9 @@ func (c *Chain) Size() int64 { return c.images[0].size }
 // Time returns when the backup was made.
 func (c *Chain) Time() time.Time { return c.images[0].time }
 
+// Sum returns a checksum that covers the disk's content.
+func (c *Chain) Sum() string { return c.images[0].sum() }
+
 // Files returns the images of the chain, newest first. The chain must come from Open.
 func (c *Chain) Files() []*os.File {
 	all := make([]*os.File, len(c.images))

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -20,7 +19,6 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/storage/fsproxy"
-	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
 // memoryDisk is a sparse disk, by cluster.
@@ -443,7 +441,7 @@ func TestConvertedBackupsArrive(t *testing.T) {
 			data := make([]byte, min(100_000, transfer.Missing()))
 			p.ok(c.Read(piece, data, transfer.Have[0]), to.Append(transfer, piece.Sum, transfer.Have[0], data))
 		}
-		p.ok(to.Inspect(t.Context(), transfer), to.Admit(t.Context(), transfer), d.restoresFrom(to.Dir, transfer.folder, position+1, encryption.Keys{}))
+		p.ok(to.Inspect(t.Context(), transfer), to.Admit(t.Context(), transfer, 0), d.restoresFrom(to.Dir, transfer.folder, position+1, encryption.Keys{}))
 		if position == 1 {
 			raw := throughQEMU(t, filepath.Join(to.path, transfer.folder, "g-disk0.2.qcow2"))
 			if !bytes.Equal(raw[3*ClusterBytes:][:ClusterBytes], d.clusters[3]) || c.Images[0].Bytes > 12*ClusterBytes {
@@ -460,142 +458,6 @@ func TestConvertedBackupsArrive(t *testing.T) {
 	defer c.Close()
 	if c.Number != 1 || c.Series == base.Series {
 		t.Errorf("without its base: %+v", c.Manifest)
-	}
-}
-
-// crashDisks are the states of a disk, each of which replaces most of the one before.
-func crashDisks() (all []*memoryDisk) {
-	d, random := newMemoryDisk(8*ClusterBytes), rand.NewChaCha8([32]byte{})
-	for _, changed := range [][]int64{upTo(4), {0, 1, 2}, {0, 1}, {5}} {
-		d.fill(random, changed...)
-		all = append(all, d.clone())
-	}
-	return all
-}
-
-// backUpAndPrune keeps one backup.
-func backUpAndPrune(dir fsproxy.Dir, note func(string)) error {
-	f := Folders{Dir: dir, Owner: Owner{Guest: "g"}}
-	name, err := f.Add(nil, "2026-12-01")
-	for i, d := range crashDisks()[:3] {
-		if err == nil {
-			_, _, err = packInto(dir, name, d, f.Keys)
-		}
-		if err != nil {
-			return err
-		}
-		note(fmt.Sprint(i + 1))
-		if err = f.RemovePoints(name, []int{i}); err == nil {
-			err = f.Collect(name)
-		}
-	}
-	return err
-}
-
-// checkInterrupted checks that the last complete backup is listed, that all listed ones restore, and that the plan
-// continues and cleans up.
-func checkInterrupted(path string, notes []string) error {
-	const name = "g.0001.2026-12-01"
-	dir, err := fsproxy.OpenLocal(path)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	f, disks := Folders{Dir: dir, Owner: Owner{Guest: "g"}}, crashDisks()
-	points, err := f.Points(context.Background(), name)
-	if errors.Is(err, errNotOurs) && len(notes) == 0 {
-		return nil
-	}
-	newest, numbers := 0, []int{}
-	for _, p := range points {
-		newest, numbers, err = p.Number, append(numbers, p.Number), cmp.Or(err, disks[p.Number-1].restoresFrom(dir, name, p.Number, f.Keys))
-	}
-	if err != nil || newest < len(notes) {
-		return fmt.Errorf("backups %v are listed after %v: %w", numbers, notes, err)
-	}
-	if _, _, err := packInto(dir, name, disks[3], f.Keys); err != nil {
-		return err
-	}
-	if err := cmp.Or(f.RemovePoints(name, numbers), f.Collect(name), disks[3].restoresFrom(dir, name, 0, f.Keys)); err != nil {
-		return err
-	}
-	i, err := openImage(dir, name+"/"+indexName("g-disk0", newest+1), f.Keys)
-	if err != nil {
-		return err
-	}
-	defer i.file.Close()
-	if left, _ := os.ReadDir(filepath.Join(path, name, "g-disk0.packs")); len(left) != len(i.index.packs()) {
-		return fmt.Errorf("%v are left for %v", left, i.index.packs())
-	}
-	return nil
-}
-
-func TestPackedBackupsSurviveEveryCrash(t *testing.T) {
-	shim.EveryCrash(t, shim.Record(t, func(path string, note func(string)) error {
-		dir, err := fsproxy.OpenLocal(path)
-		if err != nil {
-			return err
-		}
-		defer dir.Close()
-		return backUpAndPrune(dir, note)
-	}), checkInterrupted)
-}
-
-// cutDir loses its connection at some change, which has taken effect although its response is lost.
-type cutDir struct {
-	fsproxy.Dir
-	left chan struct{} // a token for each change that succeeds
-}
-
-func (d cutDir) Err() error {
-	if len(d.left) == 0 {
-		return fsproxy.ErrUnavailable
-	}
-	return nil
-}
-
-func (d cutDir) change(do func() error) error {
-	select {
-	case <-d.left:
-		return cmp.Or(do(), d.Err())
-	default:
-		return fsproxy.ErrUnavailable
-	}
-}
-
-func (d cutDir) Rename(from, to string) error {
-	return d.change(func() error { return d.Dir.Rename(from, to) })
-}
-func (d cutDir) Remove(name string) error {
-	return d.change(func() error { return d.Dir.Remove(name) })
-}
-
-func (d cutDir) OpenRoot(name string) (fsproxy.Dir, error) {
-	dir, err := d.Dir.OpenRoot(name)
-	return cutDir{dir, d.left}, err
-}
-
-func (d cutDir) OpenFile(name string, flag int, perm fs.FileMode) (f fsproxy.File, err error) {
-	if flag&os.O_CREATE == 0 {
-		return d.Dir.OpenFile(name, flag, perm)
-	}
-	if err = d.change(func() (err error) { f, err = d.Dir.OpenFile(name, flag, perm); return err }); err != nil && f != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, err
-}
-
-func TestPackedBackupsSurviveEveryLostConnection(t *testing.T) {
-	for changes, finished := 1, false; !finished; changes++ {
-		p, notes := newPlanDir(t), []string(nil)
-		dir := cutDir{p.Dir, make(chan struct{}, changes)}
-		for range changes {
-			dir.left <- struct{}{}
-		}
-		finished = backUpAndPrune(dir, func(n string) { notes = append(notes, n) }) == nil
-		if err := checkInterrupted(p.path, notes); err != nil || finished && changes < 10 || changes > 100 {
-			t.Fatalf("after %d changes: %v", changes, err)
-		}
 	}
 }
 

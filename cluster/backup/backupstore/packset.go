@@ -90,6 +90,10 @@ func (s *Set) lockPacked(d *disk) error {
 	if err := lockPacks(store, d.name, packs, w.PacksLockedUntil); err != nil {
 		return err
 	}
+	// Without its label, the plan would no longer continue or prune the folder. A manual backup has none.
+	if err := store.Retain(labelFile, w.PacksLockedUntil); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	if d.base == nil || d.base.index.Lock < s.lock {
 		if err := s.lockEarlier(store, d); err != nil {
 			return err

@@ -146,14 +146,19 @@ func (w *packWriter) release() {
 	w.work, w.filling, w.recycled, w.spare = nil, nil, nil, nil
 }
 
-// close releases the writer. Unless keep is true, it removes the packs that it has written.
-func (w *packWriter) close(keep bool) {
+// close releases the writer. Unless keep is true, it removes the packs that it has written. It returns the
+// files that may be left because the session has ended.
+func (w *packWriter) close(keep bool) (left []string) {
 	w.release()
 	for _, p := range w.written {
 		if !keep && w.dir.Err() == nil {
 			_ = w.dir.Remove(p.path(w.Series)) // the next backup tries again
 		}
+		if !keep && w.dir.Err() != nil {
+			left = append(left, p.path(w.Series), p.path(w.Series)+partial)
+		}
 	}
+	return left
 }
 
 // read reads blobs, also those that this writer has added.

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrRawObject refuses a raw backup.
-var ErrRawObject = errors.New("raw files can't be written to object storage: use `pollux guest backup --to`")
+var ErrRawObject = errors.New("object storage has no sparse files, so a raw backup would take the disks' full size, without checksums: use `pollux guest backup --to`, and `pollux disk import` when you need a raw file")
 
 // BeginRaw is Begin for sparse raw files, NAME.raw, none of which may exist yet.
 func BeginRaw(dir fsproxy.Dir, names []string) (*Set, error) {

@@ -104,7 +104,7 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		p.Verified, p.Bytes = earlier(p.Verified, i.verified), p.Bytes+i.fileBytes
 		p.Hardware.DiskBytes[strings.TrimPrefix(f.series, guest+"-")] = i.SizeBytes
 	}
-	if p.Packed && len(files) < first.disks { // an interrupted backup or deletion, which the catalog must not adopt
+	if _, uploaded := c.dir.(fsproxy.Retainer); (p.Packed || uploaded) && len(files) < first.disks { // an interrupted backup or deletion, which the catalog must not adopt
 		p.Verified = time.Time{}
 	}
 	if p.ID = first.id(path); first.size == 0 {

@@ -42,6 +42,8 @@ type Set struct {
 	// Stored is called when the backup is complete, before the process is notified. Both may be nil.
 	Confirm func(epoch uint64) error
 	Stored  func()
+	// Abandoned is called by Close with the packs that it can't remove any more. No backup needs them. It may be nil.
+	Abandoned func(files []string)
 	// Check is called before each message of the stream. An error aborts the backup. It may be nil.
 	Check func() error
 	// Warnings are added to the note of the complete backup.
@@ -437,7 +439,9 @@ func (s *Set) Close() error {
 			errs = errors.Join(errs, d.writer.base.Close())
 		}
 		if d.packer != nil {
-			d.packer.close(d.named)
+			if left := d.packer.close(d.named); left != nil && s.Abandoned != nil {
+				s.Abandoned(left)
+			}
 		}
 		// The name belongs to this set as long as the file is open.
 		if mine, err := d.file.Stat(); err == nil {

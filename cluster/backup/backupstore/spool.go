@@ -40,7 +40,7 @@ func spoolPosition(spool fsproxy.File) (image, end int64, err error) {
 
 // received returns how many bytes of an incoming image have been received.
 func (f Folders) received(p ManifestImage) int64 {
-	info, err := f.Dir.Lstat(fileName(p.incomingPath(), f.Keys))
+	info, err := f.staging().Lstat(fileName(p.incomingPath(), f.Keys))
 	switch {
 	case err == nil && f.Keys.Enabled():
 		return p.Bytes
@@ -49,7 +49,7 @@ func (f Folders) received(p ManifestImage) int64 {
 	case !f.Keys.Enabled():
 		return 0
 	}
-	spool, err := f.Dir.Open(p.incomingPath() + spoolSuffix)
+	spool, err := f.staging().Open(p.incomingPath() + spoolSuffix)
 	if err != nil {
 		return 0
 	}
@@ -90,27 +90,27 @@ func (f Folders) appendTo(file fsproxy.File, data []byte, at int64) error {
 
 // unspool converts the complete spool file of an image, if there is one, into an encrypted image.
 func (f Folders) unspool(ctx context.Context, p ManifestImage) error {
-	spool, err := f.Dir.Open(p.incomingPath() + spoolSuffix)
+	spool, err := f.staging().Open(p.incomingPath() + spoolSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	defer spool.Close()
-	file, _, err := lock(f.Dir, p.incomingPath()+partial)
+	file, _, err := lock(f.staging(), p.incomingPath()+partial)
 	if err != nil {
 		return err
 	}
 	if err = cmp.Or(f.convertSpool(ctx, file, spool, p.Bytes), file.Close()); err == nil {
-		err = f.Dir.Rename(p.incomingPath()+partial, p.incomingPath()+encryptedSuffix)
+		err = f.staging().Rename(p.incomingPath()+partial, p.incomingPath()+encryptedSuffix)
 	}
 	if err != nil {
-		return errors.Join(err, f.Dir.Remove(p.incomingPath()+partial))
+		return errors.Join(err, f.staging().Remove(p.incomingPath()+partial))
 	}
-	if err := fsproxy.SyncDir(f.Dir, incoming); err != nil {
+	if err := fsproxy.SyncDir(f.staging(), incoming); err != nil {
 		return err
 	}
-	return f.Dir.Remove(p.incomingPath() + spoolSuffix)
+	return f.staging().Remove(p.incomingPath() + spoolSuffix)
 }
 
 func (f Folders) convertSpool(ctx context.Context, to, spool fsproxy.File, size int64) error {

@@ -181,7 +181,7 @@ func (f Folders) Expect(ctx context.Context, p Manifest) (*Transfer, error) {
 			return nil, errMismatchFor(p.File(i))
 		} else if !named {
 			complete = false
-			_ = f.Dir.Rename(incoming+"/"+i.Sum, i.incomingPath()) // resumes a transfer that 0.3.0 began, if there is one
+			_ = f.staging().Rename(incoming+"/"+i.Sum, i.incomingPath()) // resumes a transfer that 0.3.0 began, if there is one
 			have = f.received(i)
 		}
 		d.Have = append(d.Have, have)
@@ -221,18 +221,21 @@ func (f Folders) isStored(d *Transfer, p ManifestImage) (bool, error) {
 	return err == nil, err
 }
 
+// staging returns the parent of the directory incoming.
+func (f Folders) staging() fsproxy.Dir { return cmp.Or(f.Staging, f.Dir) }
+
 // keepOnly removes all incoming files except those of the given images.
 func (f Folders) keepOnly(images []ManifestImage) error {
-	if err := f.Dir.MkdirAll(incoming, 0o700); err != nil {
+	if err := f.staging().MkdirAll(incoming, 0o700); err != nil {
 		return cause(err)
 	}
-	all, err := fs.ReadDir(f.Dir.FS(), incoming)
+	all, err := fs.ReadDir(f.staging().FS(), incoming)
 	for _, e := range all {
 		name := incoming + "/" + e.Name()
 		if !slices.ContainsFunc(images, func(i ManifestImage) bool {
 			return name == f.incomingFile(i) || name == fileName(i.incomingPath(), f.Keys)
 		}) {
-			err = errors.Join(err, f.Dir.Remove(name))
+			err = errors.Join(err, f.staging().Remove(name))
 		}
 	}
 	return err
@@ -249,12 +252,12 @@ func (f Folders) Append(d *Transfer, sum string, at int64, data []byte) error {
 	if k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
 		return errOffset
 	}
-	file, err := f.Dir.OpenFile(f.incomingFile(d.Images[k]), os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := f.staging().OpenFile(f.incomingFile(d.Images[k]), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return cause(err)
 	}
 	if err = cmp.Or(f.appendTo(file, data, at), file.Close()); err == nil && at == 0 {
-		err = cmp.Or(fsproxy.SyncDir(f.Dir, incoming), fsproxy.SyncDir(f.Dir, "."))
+		err = cmp.Or(fsproxy.SyncDir(f.staging(), incoming), fsproxy.SyncDir(f.staging(), "."))
 	}
 	if err == nil {
 		d.Have[k] += int64(len(data))
@@ -286,15 +289,15 @@ func (f Folders) Inspect(ctx context.Context, d *Transfer) error {
 
 // inspect verifies one image, and returns its description of the guest.
 func (f Folders) inspect(ctx context.Context, d *Transfer, p ManifestImage) (about string, err error) {
-	name := fileName(p.incomingPath(), f.Keys)
+	dir, name := f.staging(), fileName(p.incomingPath(), f.Keys)
 	if named, err := f.isStored(d, p); err != nil {
 		return "", err
 	} else if named {
-		name = stored(f.Dir, d.folder+"/"+d.File(p))
+		dir, name = f.Dir, stored(f.Dir, d.folder+"/"+d.File(p))
 	} else if err := f.unspool(ctx, p); err != nil {
 		return "", cause(err)
 	}
-	i, err := openImage(f.Dir, name, f.Keys)
+	i, err := openImage(dir, name, f.Keys)
 	if err != nil {
 		return "", err
 	}
@@ -340,8 +343,8 @@ func (f Folders) checkBase(d *Transfer, p ManifestImage, i *image) error {
 }
 
 // Admit gives the images of an inspected transfer their final names. If it is interrupted, Expect, Inspect and Admit
-// can be repeated for the same manifest.
-func (f Folders) Admit(ctx context.Context, d *Transfer) error {
+// can be repeated for the same manifest. Object storage locks the copy for lock.
+func (f Folders) Admit(ctx context.Context, d *Transfer, lock time.Duration) error {
 	if d.folder == "" {
 		all, err := f.List(ctx)
 		if err != nil {
@@ -350,6 +353,9 @@ func (f Folders) Admit(ctx context.Context, d *Transfer) error {
 		if d.folder, err = f.Add(all, d.Series); err != nil {
 			return err
 		}
+	}
+	if store, is := f.Dir.(fsproxy.Retainer); is {
+		return cause(f.upload(store, d, lock))
 	}
 	for _, p := range d.Images {
 		named, err := f.isStored(d, p)
@@ -364,4 +370,41 @@ func (f Folders) Admit(ctx context.Context, d *Transfer) error {
 	}
 	f.recordInspection(d)
 	return cause(fsproxy.SyncDir(f.Dir, d.folder))
+}
+
+// upload moves a transfer from Staging into object storage. The lock also covers its folder's label and earlier images,
+// which it depends on. Its inspection does not count as a verification, which has to read the objects.
+func (f Folders) upload(store fsproxy.Retainer, d *Transfer, lock time.Duration) error {
+	var until time.Time
+	if lock > 0 {
+		until = time.Now().Add(lock)
+		entries, err := fs.ReadDir(f.Dir.FS(), d.folder)
+		for _, e := range entries {
+			if _, isImage := parseImageName(e.Name()); err == nil && (isImage || e.Name() == labelFile) {
+				err = store.Retain(d.folder+"/"+e.Name(), until)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, p := range d.Images {
+		if named, err := f.isStored(d, p); err != nil {
+			return err
+		} else if named {
+			continue
+		}
+		from, err := f.Staging.Open(fileName(p.incomingPath(), f.Keys))
+		if err != nil {
+			return err
+		}
+		size, err := from.Seek(0, io.SeekEnd)
+		if err == nil {
+			err = store.Upload(fileName(d.folder+"/"+d.File(p), f.Keys), io.NewSectionReader(from, 0, size), until)
+		}
+		if err = cmp.Or(err, from.Close()); err != nil {
+			return err
+		}
+	}
+	return f.keepOnly(nil)
 }

@@ -71,7 +71,7 @@ func (p post) carry(parcel Manifest) error {
 			if err := p.to.Inspect(p.Context(), d); err != nil {
 				return err
 			}
-			return p.to.Admit(p.Context(), d)
+			return p.to.Admit(p.Context(), d, 0)
 		}
 	}
 	return errors.New("something is still missing")
@@ -177,7 +177,7 @@ func TestEqualDisksArrive(t *testing.T) {
 	d, err := p.to.Expect(t.Context(), parcel)
 	p.gives(err, "", 0)
 	p.gives(cmp.Or(p.to.Append(d, first.Sum, 100, data[100:]), p.to.Append(d, first.Sum, 0, data)), "", 0)
-	p.gives(cmp.Or(p.to.Inspect(t.Context(), d), p.to.Admit(t.Context(), d)), "", 1)
+	p.gives(cmp.Or(p.to.Inspect(t.Context(), d), p.to.Admit(t.Context(), d, 0)), "", 1)
 }
 
 // A failover restores the last entry of Held. Backup 3 builds on backup 1, so it is the later one, regardless of the

@@ -145,7 +145,7 @@ func (d *Manager) AbandonHungBackup(ctx context.Context, guest string) error {
 		return nil
 	}
 	t.abandoned.Store(true)
-	return d.StopBackup(ctx, guest, "schedule")
+	return d.StopBackup(ctx, guest, "schedule", errAbandoned.Error())
 }
 
 // storageUnder returns a directory of the guests that is on the same file system, or "".
@@ -185,9 +185,25 @@ func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupRequ
 			set.Pack(o.Lock)
 		}
 		set.AvoidDamaged(o.Directory, d.deps.Catalog.Backups(&a))
+		set.Abandoned = func(files []string) { d.deps.Tasks.Go(func() { d.removeAbandoned(o.Directory, files) }) }
 		set.Stored = func() { d.deps.Catalog.Publish(d.deps.Tasks.Context(), a.Guest, o.Directory) }
 	}
 	return set, nil
+}
+
+// removeAbandoned removes the files of a backup whose session has ended. If that fails, the next backup does it.
+func (d *Manager) removeAbandoned(path string, files []string) {
+	ctx := d.deps.Tasks.Context()
+	_, _ = taskgroup.UnlessHung(ctx, func() (any, error) {
+		dir, err := d.deps.Config.OpenTarget(ctx, path)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range files {
+			_ = dir.Remove(name) // it need not exist
+		}
+		return nil, dir.Close()
+	})
 }
 
 // checkUnencrypted refuses an unencrypted backup of a guest that has had encrypted ones, unless the request allows it.
@@ -283,10 +299,10 @@ func (d *Manager) Running(guest string) (hostinfo.DiskJob, bool) {
 	return hostinfo.DiskJob{}, false
 }
 
-// StopBackup aborts the backup of a guest on this host.
-func (d *Manager) StopBackup(ctx context.Context, guest, by string) error {
+// StopBackup aborts the backup of a guest on this host. reason is "" if a user has cancelled it.
+func (d *Manager) StopBackup(ctx context.Context, guest, by, reason string) error {
 	if j, running := d.Running(guest); running && j.Kind == hostinfo.JobBackup {
 		return d.cancel(ctx, guest, by)
 	}
-	return d.deps.Supervisors.Supervisor(guest).StopBackup(ctx)
+	return d.deps.Supervisors.Supervisor(guest).StopBackup(ctx, reason)
 }

@@ -145,7 +145,7 @@ func (s *Sites) makeDirectory(t *site.Site) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(ensureDir(dir, t.Name), dir.Close(), s.checkDirectory(directory(t)))
+	return cmp.Or(ensureDir(dir, t.Name), dir.Close(), s.checkDirectory(directory(t), false))
 }
 
 // inDirectory calls do with a site's directory, and the guests that have a subdirectory there.
@@ -177,6 +177,13 @@ func (s *Sites) inFolders(t *site.Site, guest string, do func(backupstore.Folder
 	defer dir.Close()
 	err = do(backupstore.Folders{Dir: dir, Keys: s.deps.Keyring.Keys(), Owner: backupstore.Owner{Cluster: "site " + t.Name, Guest: guest}})
 	return cmp.Or(dir.Err(), err)
+}
+
+// inTransfer is inFolders for the steps of a transfer.
+func (s *Sites) inTransfer(t *site.Site, guest string, do func(backupstore.Folders) error) error {
+	return s.inStaging(t, guest, func(staging fsproxy.Dir) error {
+		return s.inFolders(t, guest, func(f backupstore.Folders) error { f.Staging = staging; return do(f) })
+	})
 }
 
 // refused converts an error to an Answer.
@@ -272,16 +279,19 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *receiver, p backups
 		return nil, err
 	}
 	err = s.inDirectory(t, func(dir fsproxy.Dir, guests []string) error {
-		if len(guests) >= site.MaxGuests && !slices.Contains(guests, p.Guest) {
+		staged, _ := s.staged(t)
+		if guests = slices.Compact(slices.Sorted(slices.Values(append(staged, guests...)))); len(guests) >= site.MaxGuests && !slices.Contains(guests, p.Guest) {
 			return fmt.Errorf("the site has reached the limit of %d guests with copies here", len(guests))
 		}
 		if err := ensureDir(dir, p.Guest); err != nil {
 			return err
 		}
-		if err := s.inFolders(t, p.Guest, func(f backupstore.Folders) (err error) { next, err = f.Expect(ctx, p); return err }); err != nil {
+		if err := s.inTransfer(t, p.Guest, func(f backupstore.Folders) (err error) { next, err = f.Expect(ctx, p); return err }); err != nil {
 			return err
 		}
+		_, inTransit := s.staged(t)
 		d.used, err = usage(dir)
+		d.used += inTransit
 		return err
 	})
 	if err == nil && p.Number == next.Has+1 && s.deps.Keyring.Keys().Enabled() {
@@ -339,6 +349,10 @@ func (s *Sites) checkQuota(t *site.Site, d *receiver, bytes int64) error {
 }
 
 func (s *Sites) checkSpace(t *site.Site, bytes int64) error {
+	if isStaged(t) {
+		budget, err := space.Of(s.deps.Config.StateDir)
+		return cmp.Or(err, budget.CheckFits(uint64(bytes)))
+	}
 	budget := space.Budget{Path: directory(t)}
 	dir, err := s.openTarget(budget.Path)
 	if err == nil {
@@ -401,7 +415,13 @@ func (s *Sites) append(t *site.Site, d *receiver, next *incoming, sum string, at
 	if err := s.checkQuota(t, d, int64(len(data))); err != nil {
 		return err
 	}
-	err := s.inFolders(t, next.Guest, func(f backupstore.Folders) error { return f.Append(next.Transfer, sum, at, data) })
+	add := func(f backupstore.Folders) error { return f.Append(next.Transfer, sum, at, data) }
+	err := s.inStaging(t, next.Guest, func(staging fsproxy.Dir) error {
+		if staging == nil {
+			return s.inFolders(t, next.Guest, add)
+		}
+		return add(backupstore.Folders{Staging: staging, Keys: s.deps.Keyring.Keys()})
+	})
 	if err == nil {
 		d.used += int64(len(data))
 	}
@@ -410,8 +430,14 @@ func (s *Sites) append(t *site.Site, d *receiver, next *incoming, sum string, at
 
 // admit inspects a transfer, and stores it as a copy if it is good.
 func (s *Sites) admit(ctx context.Context, t *site.Site, d *receiver, next *backupstore.Transfer) {
+	lock := time.Duration(t.From.LockSeconds) * time.Second
 	_, err := taskgroup.UnlessHung(ctx, func() (any, error) {
-		return nil, s.inFolders(t, next.Guest, func(f backupstore.Folders) error { return f.Inspect(ctx, next) })
+		return nil, s.inTransfer(t, next.Guest, func(f backupstore.Folders) error {
+			if err := f.Inspect(ctx, next); err != nil || !isStaged(t) || !s.isCurrent(t) {
+				return err
+			}
+			return f.Admit(ctx, next, lock) // an upload takes long, and must not hold up the other guests
+		})
 	})
 	for !d.lock(ctx) {
 		if ctx.Err() != nil {
@@ -423,8 +449,8 @@ func (s *Sites) admit(ctx context.Context, t *site.Site, d *receiver, next *back
 		return
 	}
 	_, d.failed[next.Guest] = taskgroup.UnlessHung(ctx, func() (any, error) {
-		return nil, s.inFolders(t, next.Guest, func(f backupstore.Folders) error {
-			if err := f.Admit(ctx, next); err != nil {
+		return nil, s.inTransfer(t, next.Guest, func(f backupstore.Folders) error {
+			if err := f.Admit(ctx, next, 0); err != nil {
 				return err
 			}
 			s.note(t, next.Guest, "arrived", map[string]any{"number": next.Number})

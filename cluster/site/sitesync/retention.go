@@ -2,6 +2,7 @@ package sitesync
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
 const (
@@ -120,7 +122,7 @@ func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backupstore.Fo
 			}
 			return f.RemoveAfter(series, pinned[series])
 		})
-		if err != nil && !retention.Vetoed(err) {
+		if err != nil && !retention.Vetoed(err) && !errors.Is(err, fsproxy.ErrRetained) {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package sitesync
 
 import (
+	"cmp"
 	"io"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
 // seed opens a local disk that may have much in common with an incoming one. Only clusters that match the sender's
@@ -70,8 +72,8 @@ func (s *Sites) backupSeeds(path, guest string) map[string]seed {
 	return all
 }
 
-// checkDirectory returns an error if a directory is given and can't be opened.
-func (s *Sites) checkDirectory(path string) error {
+// checkDirectory returns an error if a directory is given and can't be opened, or is a bucket that can't enforce a lock.
+func (s *Sites) checkDirectory(path string, locks bool) error {
 	if path == "" {
 		return nil
 	}
@@ -79,7 +81,10 @@ func (s *Sites) checkDirectory(path string) error {
 	if err != nil {
 		return err
 	}
-	return dir.Close()
+	if store, is := dir.(fsproxy.Retainer); is && locks {
+		err = store.CheckRetain()
+	}
+	return cmp.Or(err, dir.Close())
 }
 
 // applyDelta applies a delta with the seeds that can be opened. The data of the others is sent instead.

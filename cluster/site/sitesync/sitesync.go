@@ -184,7 +184,11 @@ func (s *Sites) note(t *site.Site, guest, outcome string, detail map[string]any)
 // Run sends and maintains this host's copies until ctx ends. Each site has its own task, so that a dead link or a hung
 // file server blocks no other.
 func (s *Sites) Run(ctx context.Context) {
-	for throttle.Sleep(ctx, pollInterval) {
+	for cleaned := (time.Time{}); throttle.Sleep(ctx, pollInterval); {
+		if time.Since(cleaned) > sweepInterval && s.deps.Node.Current() {
+			cleaned = time.Now()
+			s.deps.Tasks.Go(s.cleanStaging)
+		}
 		for _, t := range s.all() {
 			s.mu.Lock()
 			idle := !s.serving[t.Name]
@@ -277,10 +281,10 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	}
 	probeCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.Directory) }); err != nil {
+	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.Directory, set.From.LockSeconds > 0) }); err != nil {
 		return t, errdefs.At("directory", errdefs.Errorf("%s can't keep copies in %s: %w", set.From.Host, textfmt.Shell(set.From.Directory), err))
 	}
-	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.ReuseBackups) }); err != nil {
+	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.ReuseBackups, false) }); err != nil {
 		return t, errdefs.At("reuse_backups", errdefs.Errorf("%s can't reuse the backups in %s: %w", set.From.Host, textfmt.Shell(set.From.ReuseBackups), err))
 	}
 	return t, s.CheckIdle(t.Name)

@@ -227,3 +227,38 @@ func TestWrongSettings(t *testing.T) {
 		}
 	}
 }
+
+// More versions and delete markers than fit into one page of a listing lie on top of a locked index.
+func TestALockedBackupOutlastsManyVersions(t *testing.T) {
+	s, disk := Start(t), randomDisk(1<<20)
+	backupstoretest.Must(folders(t, s.Store).Add(nil, "2026-12-01"))
+	check(backUp(folders(t, s.Store), disk, time.Hour))
+	s.Wipe(t)
+	key := "some/prefix/" + folder + "/g-disk0.1.index"
+	for range 520 {
+		backupstoretest.Must(s.Client.PutObject(t.Context(), s.Bucket, key, strings.NewReader("junk"), 4, minio.PutObjectOptions{SendContentMd5: true}))
+		check(s.Client.RemoveObject(t.Context(), s.Bucket, key, minio.RemoveObjectOptions{}))
+	}
+	restores(t, s.Store, 1, disk)
+	if all, err := folders(t, s.Store).List(t.Context()); err != nil || len(all) != 1 || all[0].Backups != 1 {
+		t.Errorf("the plan finds %+v: %v", all, err)
+	}
+}
+
+// The bucket locks every new object for longer than the plan does. Only pruning has to wait.
+func TestABucketWithADefaultRetention(t *testing.T) {
+	s := Start(t)
+	check(s.Client.SetObjectLockConfig(t.Context(), s.Bucket, new(minio.Compliance), new(uint(1)), new(minio.Days)))
+	backupstoretest.Must(folders(t, s.Store).Add(nil, "2026-12-01"))
+	for i, lock := range []time.Duration{0, time.Hour} {
+		disk := randomDisk(1 << 20)
+		check(backUp(folders(t, s.Store), disk, lock))
+		for range 2 {
+			check(folders(t, s.Store).Verify(t.Context(), folder))
+		}
+		restores(t, s.Store, i+1, disk)
+	}
+	if err := folders(t, s.Store).RemovePoints(folder, []int{1}); !errors.Is(err, fsproxy.ErrRetained) {
+		t.Errorf("deleting a backup: %v", err)
+	}
+}

@@ -23,11 +23,18 @@ import (
 
 const gateway = "github.com/versity/versitygw/cmd/versitygw@v1.8.0"
 
+// AccessKey and SecretKey are the server's credentials.
+const AccessKey, SecretKey = "pollux", "se=cret"
+
 // Server is a gateway with TLS and the buckets "locked", which has Object Lock, and "plain".
 type Server struct {
 	s3dir.Store // of the bucket "locked"
 	// Client has the same credentials as Store.
 	Client *minio.Client
+	// Data is the directory with the newest version of each object.
+	Data string
+
+	transport *http.Transport
 }
 
 // Start starts a Server. It builds the gateway, unless that is installed.
@@ -37,27 +44,36 @@ func Start(t testing.TB) Server {
 	return s
 }
 
+// Install builds the gateway and adds it to PATH, unless it is there.
+func Install(t testing.TB) (program string) {
+	parts.Need(t, "go")
+	program, err := exec.LookPath("versitygw")
+	if err == nil {
+		return program
+	}
+	dir := t.TempDir()
+	install := exec.CommandContext(t.Context(), "go", "install", gateway)
+	install.Env = append(os.Environ(), "GOBIN="+dir)
+	if out, err := install.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	return filepath.Join(dir, "versitygw")
+}
+
 // start starts a Server that has only the bucket "plain".
 func start(t testing.TB, options ...string) Server {
-	parts.Need(t, "go")
-	dir, address := t.TempDir(), parts.Address(t)
-	program, err := exec.LookPath("versitygw")
-	if err != nil {
-		install := exec.CommandContext(t.Context(), "go", "install", gateway)
-		install.Env, program = append(os.Environ(), "GOBIN="+dir), filepath.Join(dir, "versitygw")
-		if out, err := install.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
+	program, dir, address := Install(t), t.TempDir(), parts.Address(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(parts.Certificate(t, dir, net.IPv4(127, 0, 0, 1))))
-	s := Server{Store: s3dir.Store{Endpoint: "https://" + address, Bucket: "locked", CredentialsFile: dir + "/credentials", CAFile: dir + "/cert.pem"}}
+	s := Server{Data: t.TempDir(), Store: s3dir.Store{Endpoint: "https://" + address, Bucket: "locked", CredentialsFile: dir + "/credentials", CAFile: dir + "/cert.pem"}}
 	backupstoretest.Check(os.WriteFile(s.CredentialsFile, []byte("[default]\r\naws_access_key_id = pollux\r\naws_secret_access_key = se=cret\r\n"), 0o600))
-	args := []string{"--quiet", "--keep-alive", "--access", "pollux", "--secret", "se=cret", "--port", address, "--cert", s.CAFile, "--key", dir + "/key.pem", "posix"}
-	parts.Start(t, exec.Command(program, append(append(args, options...), t.TempDir())...))
+	args := []string{"--quiet", "--keep-alive", "--access", AccessKey, "--secret", SecretKey, "--port", address, "--cert", s.CAFile, "--key", dir + "/key.pem", "posix"}
+	parts.Start(t, exec.Command(program, append(append(args, options...), s.Data)...))
+	s.transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, MaxIdleConnsPerHost: 32}
 	s.Client = backupstoretest.Must(minio.New(address, &minio.Options{
-		Creds: credentials.NewStaticV4("pollux", "se=cret", ""), Secure: true, Region: "us-east-1",
-		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}},
+		Creds: credentials.NewStaticV4(AccessKey, SecretKey, ""), Secure: true, Region: "us-east-1",
+		Transport: s.transport,
 	}))
 	for end := time.Now().Add(parts.WaitTimeout); ; {
 		if err := s.Client.MakeBucket(t.Context(), "plain", minio.MakeBucketOptions{}); err == nil {

@@ -22,6 +22,9 @@ type stamps map[string]string
 // stamp records the present state of the image's files.
 func (s *source) stamp() stamps {
 	all := stamps{}
+	if s.file == nil { // an object never changes
+		return all
+	}
 	for _, f := range append([]*os.File{s.file}, s.others...) {
 		all[f.Name()] = stampOf(f.Name())
 	}

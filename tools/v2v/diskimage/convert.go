@@ -15,6 +15,7 @@ import (
 
 	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
 // SectorBytes is the unit of a disk's size.
@@ -32,6 +33,8 @@ type Options struct {
 	Raw bool
 	// Keys decrypt backups.
 	Keys encryption.Keys
+	// Bucket is the folder in object storage that has the image, which is a backup. It is nil for a local file.
+	Bucket fsproxy.Dir
 	// Salvage replaces the damaged parts of a backup with zeros, and lists them in Info.Lost.
 	Salvage bool
 	// Progress, if not nil, is called with the bytes read and the total to read. It restarts for each phase of the
@@ -289,6 +292,9 @@ func (s *source) sameFile(other fs.FileInfo) bool {
 func (s *source) identity() string {
 	if s.isDevice || s.packed != nil || s.salvage != nil {
 		return ""
+	}
+	if s.file == nil {
+		return s.backup.Sum()
 	}
 	type part struct {
 		Path     string

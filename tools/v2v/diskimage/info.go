@@ -54,7 +54,7 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 	}
 	if s.format == Backup {
 		i.Notes = append(i.Notes, fmt.Sprintf("It is the index of a backup from %s, whose data is in the .packs directory beside it.", s.backup.Time().Format(time.DateTime)))
-	} else if s.backup != nil {
+	} else if s.backup != nil && s.file != nil {
 		files := s.backup.Files()
 		i.ActualBytes = allocated(files...)
 		i.Notes = append(i.Notes, fmt.Sprintf("It is a backup from %s, in a chain of %d images.", s.backup.Time().Format(time.DateTime), len(files)))

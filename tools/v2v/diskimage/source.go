@@ -21,7 +21,7 @@ import (
 // source is an image being read: a whole file, or a range of an archive.
 type source struct {
 	content
-	file     *os.File
+	file     *os.File    // nil for a backup in object storage
 	from     io.ReaderAt // file, or its joined pieces
 	at, n    int64       // offset and length in from
 	within   string
@@ -41,6 +41,15 @@ type source struct {
 // openSource opens an image and detects its format, or verifies o.Format if set. While open, the image is locked
 // against Pollux guests.
 func openSource(path string, o Options) (*source, error) {
+	if o.Bucket != nil {
+		b, err := backupstore.OpenIn(o.Bucket, filepath.Base(path), o.Keys)
+		if err != nil {
+			return nil, err
+		}
+		s := &source{}
+		s.useBackup(b)
+		return s, nil
+	}
 	s, err := openFile(path)
 	if err != nil {
 		return nil, err
@@ -218,11 +227,15 @@ func (s *source) detectBackup() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
+	s.useBackup(b)
+	return nil
+}
+
+func (s *source) useBackup(b *backupstore.Chain) {
 	s.backup, s.from, s.at, s.n = b, b, 0, b.Size()
 	if s.content = (content{format: QCOW2, size: b.Size(), direct: true}); b.Packed() {
 		s.format = Backup
 	}
-	return nil
 }
 
 // checkData runs the checks that are too slow for recognize.
