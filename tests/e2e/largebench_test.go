@@ -252,21 +252,7 @@ func benchData(t *testing.T, data int64) (backup, snapshot time.Duration) {
 		t.Error("that is more than twice what has changed")
 	}
 	l.checkBackup("b")
-	snapshot = l.measure("snapshot", change, l.snapshot)
-
-	l.must(os.RemoveAll(l.backups))
-	restic := func(args ...string) {
-		cmd := exec.Command("restic", append(args, "--no-cache", "--repo", l.backups)...)
-		cmd.Env = append(os.Environ(), "RESTIC_PASSWORD=benchmark")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
-	restic("init")
-	first := timed(func() { restic("backup", l.disk("b")) })
-	change()
-	t.Logf("RESULT restic: first backup %v, after the changes %v", first, timed(func() { restic("backup", l.disk("b")) }))
-	return backup, snapshot
+	return backup, l.measure("snapshot", change, l.snapshot)
 }
 
 // A failover with little and with 8 GiB of memory in use.
