@@ -105,7 +105,7 @@ func TestObjectStorage(t *testing.T) {
 	l.must(exec.Command("cmp", data, dir+"/disk.raw").Run())
 
 	if _, err := os.Stat("/sys/module/kvm_pvm"); err == nil { // it can't run libguestfs's kernel
-		hide, err := host.Run("mount.log", "mount", "--bind", "/dev/null", "/dev/kvm")
+		hide, err := host.Run("mount.log", "/bin/mount", "--bind", "/dev/null", "/dev/kvm")
 		l.must(err)
 		<-hide.Done()
 	}
