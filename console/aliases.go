@@ -166,6 +166,7 @@ type (
 	DiskID              = raftstate.DiskID
 	DiskSpec            = raftstate.DiskSpec
 	Epoch               = raftstate.Epoch
+	FormerName          = raftstate.FormerName
 	GuestIdentity       = raftstate.Identity
 	Halt                = raftstate.Halt
 	Hardware            = raftstate.Hardware
