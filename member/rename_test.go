@@ -173,3 +173,45 @@ func TestRenameKeepsASiteCopy(t *testing.T) {
 	south.copyOf("g", "it is superseded", func(c site.Copy) bool { return c.Deleted })
 	north.hasPoints("ehr", restorepoint.SiteCopy, "g", "ehr")
 }
+
+// g replaces h, which is kept as old for a while.
+func TestRenamedGuestsKeepTheirPointsWhenDeleted(t *testing.T) {
+	t.Parallel()
+	ctx, s := t.Context(), newLoneSite(t, "a")
+	c, uuids := s.client, map[string]string{}
+	for _, guest := range []string{"g", "h"} {
+		disk := s.plansGuest(guest, 1<<20, 1)
+		p := console.BackupPlan{Directory: s.plans, When: "every 366d", Keep: 9, LockSeconds: longLock}
+		s.ok(c.SetBackupPlan(ctx, guest, console.SetBackupPlanRequest{Reset: true, BackupPlan: p}))
+		s.runsPlan(guest)
+		uuids[guest] = s.hasPoints(guest, restorepoint.Backup, guest)[0].UUID
+		s.writesAndHalts(guest, disk)
+	}
+	s.does(c.Snapshot(ctx, "h", console.SnapshotRequest{Snapshot: "foreign"}))
+	s.hasPoints("h", restorepoint.Snapshot, "h")
+	s.renames("h", "old", "g", "h")
+	for _, guest := range []string{"old", "h"} {
+		s.ok(c.Delete(ctx, guest, console.DeleteRequest{Confirm: guest}))
+	}
+	s.stop()
+	s.start()
+	s.catchesUp()
+	s.hasPoints("h", restorepoint.Snapshot)
+	s.hasPoints("old", restorepoint.Backup, "h")
+	s.eventually("the snapshot is set aside", func() bool {
+		aside, _ := filepath.Glob(filepath.Join(s.cfg.StateDir, "deleted", "*.snapshots"))
+		return len(aside) == 1
+	})
+	restores := func(at loneSite) {
+		t.Helper()
+		at.does(at.client.Restore(ctx, "h", console.RestoreRequest{Directory: s.plans, Hosts: []string{at.cfg.Name}}))
+		if g := at.finds("h", "it exists", func(*console.Guest) bool { return true }); g.Spec.Identity.UUID != uuids["g"] {
+			t.Errorf("%s has restored %s, and the guests were %v", at.cfg.Name, g.Spec.Identity.UUID, uuids)
+		}
+	}
+	restores(s)
+	s.finds("h", "it has its plan", func(g *console.Guest) bool { return deref(g.Backups).Plan != nil })
+	s.runsPlan("h")
+	s.hasPoints("h", restorepoint.Backup, "g", "h")
+	restores(newLoneSite(t, "c"))
+}

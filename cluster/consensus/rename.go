@@ -42,16 +42,19 @@ func (f *fsm) applyRename(c raftstate.Command, index uint64) raftstate.Verdict {
 	return v
 }
 
-// Renamed returns the guests that have had another name, sorted by name. The result is shared and read-only.
+// Renamed returns the guests that have had another name: the existing ones, and then the deleted ones, of which only
+// the identity and the names are known. The assignments are read-only.
 func (n *Node) Renamed() []*raftstate.Assignment {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	return n.fsm.cache.renamed.sharedCopy()
+	return append(slices.Clip(n.fsm.cache.renamed.sharedCopy()), n.fsm.state.DeletedRenamed()...)
 }
 
-// RenamedGuest returns the guest with that Assignment.Created, if it has had another name. The result is read-only.
+// RenamedGuest returns the existing guest with that Assignment.Created, if it has had another name. The result is read-only.
 func (n *Node) RenamedGuest(created uint64) (*raftstate.Assignment, bool) {
-	return findCreated(n.Renamed(), created)
+	n.fsm.mu.RLock()
+	defer n.fsm.mu.RUnlock()
+	return findCreated(n.fsm.cache.renamed.sharedCopy(), created)
 }
 
 func findCreated(all []*raftstate.Assignment, created uint64) (*raftstate.Assignment, bool) {

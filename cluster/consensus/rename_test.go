@@ -69,12 +69,14 @@ func TestRenameIsAtomic(t *testing.T) {
 		t.Errorf("the aliases are %+v", all)
 	}
 
+	must(entry{Command: &raftstate.Command{Kind: raftstate.Delete, ID: NewID(), Guest: "sql"}})
 	snapshot, err := f.Snapshot()
 	restored := newFSM()
 	if err == nil {
 		err = restored.Restore(io.NopCloser(bytes.NewReader(snapshot.(snapshotBytes))))
 	}
-	if err != nil || !reflect.DeepEqual(restored.guests(), f.guests()) || !reflect.DeepEqual(restored.documents, f.documents) {
+	if err != nil || !reflect.DeepEqual(restored.guests(), f.guests()) || !reflect.DeepEqual(restored.documents, f.documents) ||
+		raftstate.AliasesOf(restored.state.DeletedRenamed()).Current("db", before) != "sql" {
 		t.Errorf("a snapshot gives another state: %v", err)
 	}
 }

@@ -47,6 +47,9 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w RestoreOptions, a
 	if point.Status == restorepoint.OtherGuest && a.Guest != "" && r.catalog.Owner(a).Owns(point.UUID, point.Capture) {
 		return nil, errdefs.Errorf("%s is of a copy of %s on another cluster: restore it as a new guest with --as, or over this one with --other-guest", point.Label(), a.Guest)
 	}
+	if point.Status == restorepoint.OtherGuest && a.Guest != "" && point.Guest != a.Guest { // checkOwner can't tell by a former name
+		return nil, errdefs.Errorf("%s: restore it as a new guest with --as, or over this one with --other-guest", point.Problem())
+	}
 	if p.Warnings = append(p.Warnings, warnings...); w.From.Salvage {
 		p.Warnings = append(p.Warnings, "damaged blocks are replaced with zeros: check the guest's file systems and databases before you use them")
 	}

@@ -86,6 +86,7 @@ func (s *State) delete(cmd Command, index uint64) Verdict {
 	}
 	s.floor = max(s.floor, a.Term)
 	delete(s.guests, cmd.Guest)
+	s.rememberNames(a)
 	s.recent = appendOutcome(s.recent, outcome{ID: cmd.ID, Kind: Delete, Guest: cmd.Guest, Index: index, Term: a.Term}, maxGlobalOutcomes)
 	return Verdict{Applied: true, Assignment: a.Clone(), Index: index}
 }

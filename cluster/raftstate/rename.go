@@ -18,6 +18,9 @@ const RenameLevel = 6
 // maxFormerNames limits the size of an assignment.
 const maxFormerNames = 100
 
+// maxDeleted limits the deleted guests whose former names are remembered.
+const maxDeleted = 256
+
 // Renaming holds the parameters of a Rename.
 type Renaming struct {
 	To string `json:"to"`
@@ -127,6 +130,18 @@ func (s *State) rename(cmd Command, index uint64) Verdict {
 	return Verdict{Applied: true, Assignment: a.Clone(), Index: index}
 }
 
+// rememberNames keeps the identity and the names of a renamed guest that is being deleted, so that its restore points
+// and events don't fall to another guest that has one of those names.
+func (s *State) rememberNames(a *Assignment) {
+	if len(a.Former) > 0 {
+		kept := &Assignment{Guest: a.Guest, Created: a.Created, Former: a.Former, Seed: a.Seed, Spec: Spec{Identity: Identity{UUID: a.Spec.Identity.UUID}}}
+		s.deleted = append(slices.Clip(s.deleted[max(0, len(s.deleted)+1-maxDeleted):]), kept)
+	}
+}
+
+// DeletedRenamed returns what is remembered of the renamed guests that were deleted, oldest first. It never changes.
+func (s *State) DeletedRenamed() []*Assignment { return s.deleted }
+
 // newSeed returns the Seed of a guest that is created at index. It is empty unless a renamed guest has the UUID that
 // follows from the name.
 func (s *State) newSeed(name string, index uint64) string {
@@ -146,7 +161,7 @@ type Alias struct {
 	UntilMS int64  `json:"until_ms"`
 }
 
-// Aliases attribute logged names to existing guests. They are sorted by UntilMS.
+// Aliases attribute logged names to guests. They are sorted by UntilMS.
 type Aliases []Alias
 
 // AliasesOf returns the aliases of some guests.

@@ -29,11 +29,12 @@ type snapshot struct {
 	Guests  []*guestRecord `json:"guests"` // sorted by name
 	Lives   []outcome      `json:"lives,omitempty"`
 	Out     []Quarantine   `json:"out,omitempty"`
+	Deleted []*Assignment  `json:"deleted,omitempty"`
 }
 
 // Snapshot encodes the state. Equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	snap := snapshot{Version: SnapshotVersion, Index: s.index, Floor: s.floor, Lives: s.recent, Out: s.quarantines, Guests: []*guestRecord{}}
+	snap := snapshot{Version: SnapshotVersion, Index: s.index, Floor: s.floor, Lives: s.recent, Out: s.quarantines, Deleted: s.deleted, Guests: []*guestRecord{}}
 	for _, a := range s.Guests() {
 		snap.Guests = append(snap.Guests, s.guests[a.Guest])
 	}
@@ -63,10 +64,13 @@ func Restore(b []byte) (*State, error) {
 	if len(snap.Lives) > maxGlobalOutcomes {
 		return nil, fmt.Errorf("%w: it remembers %d lives, at most %d are kept", ErrSnapshot, len(snap.Lives), maxGlobalOutcomes)
 	}
+	if len(snap.Deleted) > maxDeleted || slices.Contains(snap.Deleted, nil) {
+		return nil, fmt.Errorf("%w: its list of deleted guests is too long, or has a gap", ErrSnapshot)
+	}
 	if err := checkQuarantines(snap.Out); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	s := &State{index: snap.Index, floor: snap.Floor, guests: make(map[string]*guestRecord, len(snap.Guests)), recent: snap.Lives, quarantines: snap.Out}
+	s := &State{index: snap.Index, floor: snap.Floor, guests: make(map[string]*guestRecord, len(snap.Guests)), recent: snap.Lives, quarantines: snap.Out, deleted: snap.Deleted}
 	for i, g := range snap.Guests {
 		if g == nil {
 			return nil, fmt.Errorf("%w: guest %d is missing", ErrSnapshot, i)

@@ -14,7 +14,8 @@ type State struct {
 	// recent holds the outcomes of the latest Create, Delete, Rename, QuarantineHost and Readmit commands, oldest first, so
 	// that a late duplicate can't undo later commands, for example by bringing a deleted guest back.
 	recent      []outcome
-	quarantines []Quarantine // quarantined hosts, sorted by host and kind
+	quarantines []Quarantine  // quarantined hosts, sorted by host and kind
+	deleted     []*Assignment // see rememberNames
 }
 
 type guestRecord struct {

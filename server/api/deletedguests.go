@@ -10,7 +10,8 @@ import (
 func (s *Server) deletedGuests(*http.Request) (any, error) {
 	all := []console.DeletedGuest{}
 	for _, p := range s.d.Guests().Catalog.All() { // by guest, oldest first
-		if _, exists := s.d.Node().Guest(s.d.Guests().Catalog.GuestOf(p)); exists || p.Kind != restorepoint.Backup || p.Status == restorepoint.Missing {
+		p.Guest = s.d.Guests().Catalog.GuestOf(p)
+		if _, exists := s.d.Node().Guest(p.Guest); exists || p.Kind != restorepoint.Backup || p.Status == restorepoint.Missing {
 			continue
 		}
 		if len(all) == 0 || all[len(all)-1].Guest != p.Guest {

@@ -27,8 +27,11 @@ func (c *Catalog) inherits(a *raftstate.Assignment, p restorepoint.Point) bool {
 // heir returns the renamed guest that a point belongs to, or nil.
 func (c *Catalog) heir(p restorepoint.Point) (heir *raftstate.Assignment) {
 	for _, a := range c.deps.Node.Renamed() {
-		if c.inherits(a, p) && (heir == nil || a.Created < heir.Created) {
-			heir = a
+		if !c.inherits(a, p) {
+			continue
+		}
+		if _, exists := c.deps.Node.RenamedGuest(a.Created); heir == nil || exists && a.Created < heir.Created {
+			heir = a // the original precedes a restored copy, unless it was deleted
 		}
 	}
 	return heir
@@ -50,7 +53,8 @@ func (c *Catalog) names(guest string) []string {
 			names = append(names, a.FormerNames()...)
 		}
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // attribute regroups pages by GuestOf. The result is shared and read-only, and must not be stored.

@@ -35,7 +35,10 @@ func (r Request) Select(all []Point) (p Point, warnings []string, err error) {
 		points = own
 	}
 	p = points[len(points)-1]
-	if i := slices.IndexFunc(points, func(o Point) bool { return o.UUID != "" && p.UUID != "" && o.UUID != p.UUID }); i >= 0 && r.UnknownOwner {
+	rival := func(o Point) bool { // within a cluster, guests have had the name one after another
+		return o.UUID != "" && p.UUID != "" && o.UUID != p.UUID && (o.Cluster == "" || o.Cluster != p.Cluster)
+	}
+	if i := slices.IndexFunc(points, rival); i >= 0 && r.UnknownOwner {
 		return p, nil, fmt.Errorf("several guests have this name: %s has UUID %s, and %s has %s. Name the restore point", p.Label(), p.UUID, points[i].Label(), points[i].UUID)
 	}
 	if r.ID != "" || r.Number != 0 || len(own) == 0 {
@@ -50,7 +53,11 @@ func (r Request) Select(all []Point) (p Point, warnings []string, err error) {
 	if p, err = Newest(points, r.At); err != nil {
 		return p, nil, err
 	}
-	return p, r.skipped(all, p), nil
+	warnings = r.skipped(all, p)
+	if r.UnknownOwner && slices.ContainsFunc(points, func(o Point) bool { return o.UUID != "" && p.UUID != "" && o.UUID != p.UUID }) {
+		warnings = append(warnings, "several guests have had this name: this restore point is of the one with UUID "+p.UUID)
+	}
+	return p, warnings, nil
 }
 
 func (r Request) matches(p Point) bool {
