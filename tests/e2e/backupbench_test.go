@@ -28,7 +28,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/demo"
 )
 
-// Backups and restores of a running guest whose disk is full of ordinary files, beside restic.
+// Backups and restores of a guest whose disk is full of ordinary files, beside restic.
 func TestBenchBackups(t *testing.T) {
 	needBench(t)
 	t.Setenv(parts.Variable, "1")
@@ -83,15 +83,20 @@ func benchBackups(t *testing.T, size int64, runs int) {
 	}
 	report("restic, directory", func() backupCost { return b.restic(b.backups) })
 	b.guest("create", "--hosts", "a", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--net", "bridge=lan",
-		"--cmdline", "ip=10.77.0.10/24 quiet=1", "--disk", fmt.Sprint("size=", size))
-	report("directory", func() backupCost { return b.pollux(t.TempDir()) })
+		"--cmdline", "ip=10.77.0.10/24 quiet=1", "--disk", fmt.Sprint("size=", size), "--start")
+	b.connect()
+	b.on("a", "stop", "--force", "--yes")
+	report("directory", func() backupCost { return b.pollux(t.TempDir(), false) })
+	if size <= 2<<30 {
+		report("directory, running guest", func() backupCost { return b.pollux(t.TempDir(), true) })
+	}
 	key := filepath.Join(t.TempDir(), "recovery.key")
 	for _, args := range [][]string{{"encryption", "new-key", key}, {"encryption", "enable", "--key-file", key, "--yes"}} {
 		_, err := b.Node("a").Command(t.Context(), "", args...)
 		b.must(err)
 	}
-	report("directory, encrypted", func() backupCost { return b.pollux(t.TempDir()) })
-	report("S3, encrypted", func() backupCost { return b.pollux(fmt.Sprint("s3:vault/", time.Now().UnixNano())) })
+	report("directory, encrypted", func() backupCost { return b.pollux(t.TempDir(), false) })
+	report("S3, encrypted", func() backupCost { return b.pollux(fmt.Sprint("s3:vault/", time.Now().UnixNano()), false) })
 	report("restic, S3", func() backupCost { return b.restic("s3:" + b.server.Endpoint + "/" + b.server.Bucket) })
 }
 
@@ -203,9 +208,12 @@ func (b backupBench) restic(target string) (c backupCost) {
 	return c
 }
 
-func (b backupBench) pollux(target string) (c backupCost) {
-	b.on("a", "start")
-	b.connect()
+// pollux makes the full backup of a stopped guest, like restic, unless running is set. The guest then runs.
+func (b backupBench) pollux(target string, running bool) (c backupCost) {
+	start := sync.OnceFunc(func() { b.on("a", "start"); b.connect() })
+	if running {
+		start()
+	}
 	var first string
 	backUp := func() { b.on("a", "backup", "--to", target) }
 	verified := func() {
@@ -223,6 +231,7 @@ func (b backupBench) pollux(target string) (c backupCost) {
 		c.backup = b.cold(target, backUp)
 		c.bytes = b.stored(target)
 		verified()
+		start()
 		var incremental []time.Duration
 		for range benchRounds {
 			b.scatter(changedBlocks)

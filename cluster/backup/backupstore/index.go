@@ -66,7 +66,8 @@ func indexName(series string, number int) string {
 
 var (
 	compressor = sync.OnceValue(func() *zstd.Encoder {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithWindowSize(256<<10), zstd.WithEncoderConcurrency(compressors())) // the options are valid
+		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true), zstd.WithEncoderCRC(false),
+			zstd.WithWindowSize(256<<10), zstd.WithEncoderConcurrency(compressors())) // the options are valid
 		return e
 	})
 	// decompressor fails if the result exceeds the capacity of its buffer.
