@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -80,6 +81,8 @@ func (s *session) outcome(err error) error {
 		return fs.ErrNotExist
 	case code == minio.PreconditionFailed:
 		return fs.ErrExist
+	case minio.ToErrorResponse(err).StatusCode == http.StatusInsufficientStorage || strings.HasSuffix(code, "QuotaExceeded"):
+		return fmt.Errorf("bucket %s at %s: %w (%s)", s.store.Bucket, s.store.Endpoint, syscall.ENOSPC, code) // reading and deleting still work
 	}
 	s.failure.CompareAndSwap(nil, &unavailable{fmt.Errorf("bucket %s at %s: %w", s.store.Bucket, s.store.Endpoint, err)})
 	return s.Err()

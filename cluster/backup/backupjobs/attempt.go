@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -146,7 +147,9 @@ func (t *attempt) run(ctx, work context.Context) {
 		err = t.recordSpace(ctx)
 	}
 	// A full target may never get another good backup unless the expired ones are deleted first.
-	if space := t.State(&t.guest).Space; err == nil && (failure == nil || space != nil && space.Low && t.folder != "" && work.Err() == nil) {
+	space := t.State(&t.guest).Space
+	full := space != nil && space.Low || errors.Is(failure, syscall.ENOSPC) || errors.Is(failure, syscall.EDQUOT)
+	if err == nil && (failure == nil || full && t.folder != "" && work.Err() == nil) {
 		undeleted := t.jobKind.prune(t, ctx)
 		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
 		if err == nil && measures {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -92,7 +93,7 @@ func TestALockCoversOlderData(t *testing.T) {
 
 // Retention frees all versions, in buckets with and without versioning, once the locks have ended.
 func TestPruningFreesTheBucket(t *testing.T) {
-	versioning, noVersioning := Start(t), start(t)
+	versioning, noVersioning := Start(t), startIn(t, t.TempDir())
 	for _, c := range []struct {
 		server Server
 		bucket string
@@ -261,4 +262,26 @@ func TestABucketWithADefaultRetention(t *testing.T) {
 	if err := folders(t, s.Store).RemovePoints(folder, []int{1}); !errors.Is(err, fsproxy.ErrRetained) {
 		t.Errorf("deleting a backup: %v", err)
 	}
+}
+
+// A full server refuses a backup, but old ones can still be verified and deleted.
+func TestAFullBucketCanBePruned(t *testing.T) {
+	small := t.TempDir()
+	if err := syscall.Mount("tmpfs", small, "tmpfs", 0, "size=6m"); err != nil {
+		t.Skipf("needs to mount: %v", err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(small, syscall.MNT_DETACH) })
+	s := startIn(t, small)
+	s.Bucket = "plain"
+	backupstoretest.Must(folders(t, s.Store).Add(nil, "2026-12-01"))
+	for range 2 {
+		check(backUp(folders(t, s.Store), randomDisk(2<<20), 0))
+	}
+	_ = os.WriteFile(small+"/rest", make([]byte, 6<<20), 0o600) // as much as fits
+	f, disk := folders(t, s.Store), randomDisk(1<<20)
+	if err := backUp(f, disk, 0); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("a backup to a full server: %v", err)
+	}
+	check(cmp.Or(f.Verify(t.Context(), folder), f.RemovePoints(folder, []int{1}), f.Collect(folder), backUp(f, disk, 0)))
+	restores(t, s.Store, 3, disk)
 }

@@ -39,7 +39,7 @@ type Server struct {
 
 // Start starts a Server. It builds the gateway, unless that is installed.
 func Start(t testing.TB) Server {
-	s := start(t, "--versioning-dir", t.TempDir())
+	s := startIn(t, t.TempDir(), "--versioning-dir", t.TempDir())
 	backupstoretest.Check(s.Client.MakeBucket(t.Context(), s.Bucket, minio.MakeBucketOptions{ObjectLocking: true}))
 	return s
 }
@@ -61,12 +61,12 @@ func Install(t testing.TB) (program string) {
 	return filepath.Join(dir, "versitygw")
 }
 
-// start starts a Server that has only the bucket "plain".
-func start(t testing.TB, options ...string) Server {
+// startIn starts a Server that has only the bucket "plain".
+func startIn(t testing.TB, data string, options ...string) Server {
 	program, dir, address := Install(t), t.TempDir(), parts.Address(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(parts.Certificate(t, dir, net.IPv4(127, 0, 0, 1))))
-	s := Server{Data: t.TempDir(), Store: s3dir.Store{Endpoint: "https://" + address, Bucket: "locked", CredentialsFile: dir + "/credentials", CAFile: dir + "/cert.pem"}}
+	s := Server{Data: data, Store: s3dir.Store{Endpoint: "https://" + address, Bucket: "locked", CredentialsFile: dir + "/credentials", CAFile: dir + "/cert.pem"}}
 	backupstoretest.Check(os.WriteFile(s.CredentialsFile, []byte("[default]\r\naws_access_key_id = pollux\r\naws_secret_access_key = se=cret\r\n"), 0o600))
 	args := []string{"--quiet", "--keep-alive", "--access", AccessKey, "--secret", SecretKey, "--port", address, "--cert", s.CAFile, "--key", dir + "/key.pem", "posix"}
 	parts.Start(t, exec.Command(program, append(append(args, options...), s.Data)...))
