@@ -32,6 +32,9 @@ var (
 	tagPattern     = regexp.MustCompile(`<[^>]*>`)
 )
 
+// The faults of package testbed that the demo lacks.
+const unplugged, oneWay, stutter, smallPackets demo.Fault = "unplugged", "one-way", "stutter", "small-packets"
+
 // onlooker compares the pages of one member with its command line.
 type onlooker struct {
 	*webSite
@@ -188,6 +191,21 @@ func TestPagesAgreeWithStatus(t *testing.T) {
 		case demo.Daemon:
 			s.must(n.KillDaemon(ctx))
 			return n.Start, silent
+		case unplugged:
+			s.must(n.Cut(testbed.Unplugged, testbed.Replication))
+			return func() error { return n.Reconnect(testbed.Replication) }, []string{alarms.GuestNotProtected}
+		case oneWay:
+			if err := n.Impair(testbed.Replication, testbed.Outbound, testbed.Impairment{Loss: 100}); errors.Is(err, testbed.ErrNoImpairment) {
+				t.Skip(err)
+			} else {
+				s.must(err)
+			}
+			return func() error { return n.Impair(testbed.Replication, testbed.Outbound, testbed.Impairment{}) }, []string{alarms.GuestNotProtected}
+		case smallPackets:
+			s.must(n.LimitMTU(testbed.Cluster, 1400))
+			return func() error { return n.LimitMTU(testbed.Cluster, 0) }, []string{alarms.PathMTU}
+		case stutter:
+			return n.Stutter(500*time.Millisecond, 100*time.Millisecond), []string{alarms.GuestDegraded}
 		default:
 			t.Fatalf("add the fault %s here", fault)
 		}
@@ -212,7 +230,7 @@ func TestPagesAgreeWithStatus(t *testing.T) {
 		o.agrees(t)
 	}
 	t.Run("witness", func(t *testing.T) { play(t, demo.Power, true) })
-	for _, fault := range demo.Faults {
+	for _, fault := range append(slices.Clone(demo.Faults), unplugged, oneWay, stutter, smallPackets) {
 		t.Run(string(fault), func(t *testing.T) { play(t, fault, false) })
 	}
 }
