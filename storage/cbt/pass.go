@@ -34,6 +34,12 @@ type Target interface {
 	Zeros(offset, n int64) error
 }
 
+// SummedTarget is a Target that needs the blocks' checksums, and so saves computing them again.
+type SummedTarget interface {
+	// SummedData is Data with the Sum of each block, or with nil if the pass has computed none.
+	SummedData(data []byte, offset int64, sums []Sum) error
+}
+
 // Pass reads a disk once, and caches the checksums of what it reads. Call Plan, Checkpoint, then Copy, all from one
 // goroutine.
 type Pass struct {
@@ -191,11 +197,14 @@ func (p *Pass) Copy(ctx context.Context, from io.ReaderAt, to Target) error {
 		}
 		return nil
 	}
-	err := p.readAll(ctx, &p.read, from, false, func(first int64, data []byte, _ []Sum) error {
+	err := p.readAll(ctx, &p.read, from, false, func(first int64, data []byte, sums []Sum) error {
 		if err := zeroUntil(first); err != nil {
 			return err
 		}
 		_, next = Blocks(first*BlockBytes, int64(len(data)))
+		if summed, is := to.(SummedTarget); is {
+			return summed.SummedData(data, first*BlockBytes, sums)
+		}
 		return to.Data(data, first*BlockBytes)
 	})
 	if err != nil {
@@ -229,6 +238,9 @@ func (p *Pass) readAll(ctx context.Context, blocks *Bitmap, from io.ReaderAt, wa
 				sums = append(sums, SumOf(block))
 			}
 			for block, want := range p.t.store(p, first, sums) {
+				if !wantSums {
+					sums = nil // a repair changes the data
+				}
 				rest := data[(block-first)*BlockBytes:]
 				if p.Repair == nil || !p.Repair(block, rest[:min(len(rest), BlockBytes)], want) {
 					p.Mismatches++

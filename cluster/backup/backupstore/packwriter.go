@@ -74,6 +74,7 @@ type queuedCluster struct {
 	k        int64 // in its table
 	data     [ClusterBytes]byte
 	was, sum [sumBytes]byte
+	summed   bool // sum was known beforehand
 	blob     []byte
 	done     chan struct{}
 }
@@ -127,7 +128,10 @@ func (w *packWriter) compress(work <-chan *queuedCluster) {
 	giveWay, end := cpuyield.Begin()
 	defer end()
 	for q := range work {
-		if q.sum = sumOf(q.data[:]); q.sum != q.was && q.sum != [sumBytes]byte{} {
+		if !q.summed {
+			q.sum = sumOf(q.data[:])
+		}
+		if q.sum != q.was && q.sum != [sumBytes]byte{} {
 			q.blob = w.encodeBlob(q.blob, q.data[:])
 		}
 		q.done <- struct{}{}
@@ -255,8 +259,8 @@ func (w *packWriter) seek(n int64) (k int64, err error) {
 	return n % clustersPerTable, cmp.Or(err, w.loadTable(int(n/clustersPerTable)))
 }
 
-// WriteAt writes data of the disk.
-func (w *packWriter) WriteAt(data []byte, off int64) error {
+// write writes data of the disk. sums are those of its clusters if it begins with one and they are known, or nil.
+func (w *packWriter) write(data []byte, off int64, sums []cbt.Sum) error {
 	for len(data) > 0 {
 		within := off % ClusterBytes
 		length := min(ClusterBytes-within, int64(len(data)))
@@ -270,10 +274,13 @@ func (w *packWriter) WriteAt(data []byte, off int64) error {
 		} else {
 			q = &queuedCluster{done: make(chan struct{}, 1)}
 		}
-		q.k, q.was = k, [sumBytes]byte(w.current.sum(k))
+		q.k, q.was, q.summed = k, [sumBytes]byte(w.current.sum(k)), false
 		switch ref := blobRef(w.current.entry(k)); {
 		case within == 0 && length == min(ClusterBytes, w.Size-off):
 			clear(q.data[length:]) // beyond the disk's end
+			if q.summed = len(sums) > 0; q.summed {
+				q.sum, sums = sums[0], sums[1:]
+			}
 		case ref == 0 || q.was == unknownSum:
 			clear(q.data[:])
 		default:

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/storage/cbt"
 	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 	"github.com/pollux-ha/pollux/storage/reflink"
@@ -261,13 +262,18 @@ func (d *disk) wrap(err error) error {
 
 // WriteAt writes data of a disk.
 func (s *Set) WriteAt(number int, data []byte, off int64) error {
+	return s.write(number, data, off, nil)
+}
+
+// write is WriteAt with the sums of packWriter.write.
+func (s *Set) write(number int, data []byte, off int64, sums []cbt.Sum) error {
 	d, err := s.disk(number, off, int64(len(data)))
 	if err != nil {
 		return err
 	}
 	switch {
 	case s.packed:
-		return d.wrap(d.packer.WriteAt(data, off))
+		return d.wrap(d.packer.write(data, off, sums))
 	case s.raw:
 		err = d.writeRaw(data, off)
 	default:

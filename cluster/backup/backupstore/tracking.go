@@ -94,16 +94,18 @@ func (d trackedDisk) NextData(offset int64) int64 {
 	return max(at, offset)
 }
 
-// imageTarget is a cbt.Target.
+// imageTarget is a cbt.Target, and a cbt.SummedTarget.
 type imageTarget struct {
 	set      *Set
 	disk     int
 	progress func(at int64)
 }
 
-func (t imageTarget) Data(data []byte, offset int64) error {
+func (t imageTarget) Data(data []byte, offset int64) error { return t.SummedData(data, offset, nil) }
+
+func (t imageTarget) SummedData(data []byte, offset int64, sums []cbt.Sum) error {
 	t.progress(offset)
-	return t.set.WriteAt(t.disk, data, offset)
+	return t.set.write(t.disk, data, offset, sums)
 }
 
 func (t imageTarget) Zeros(offset, n int64) error { return t.set.Zero(t.disk, offset, n) }
