@@ -191,7 +191,10 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	}
 	b.start()
 	w.job(begun.ID, stuck)
-	if g := w.sees("it waits", func(g *console.Guest) bool { return g.Desired == raftstate.DesiredRunning }); g.Mode != raftstate.Stopped || len(g.Processes) > 0 || g.CurrentDisk != "b" {
+	busy := func(p console.Process) bool { // a may keep the process of its interrupted background copy
+		return p.Host == "b" || p.Status != nil && p.Status.Role != ipc.RoleWaiting
+	}
+	if g := w.sees("it waits", func(g *console.Guest) bool { return g.Desired == raftstate.DesiredRunning }); g.Mode != raftstate.Stopped || slices.ContainsFunc(g.Processes, busy) || g.CurrentDisk != "b" {
 		t.Errorf("in the middle: %+v", g)
 	}
 	if half, late, one := w.ends("half"), w.ends("late"), w.ends("one"); !strings.Contains(half, "stopped before") || late != "" || !strings.Contains(one, "already") {

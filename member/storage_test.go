@@ -92,7 +92,7 @@ func TestADiskMovesToNamedStorage(t *testing.T) {
 	})
 	write(a, "later")
 	w.does(c.Revert(ctx, "g", console.RestoreRequest{Snapshot: "one", Confirm: "g", NoUndo: true}))
-	w.does(c.Clone(ctx, "g", console.RestoreRequest{As: "same"}))
+	w.does(c.Clone(ctx, "g", console.RestoreRequest{As: "same", Hosts: []string{"a"}})) // b would get a second copy
 	w.does(c.Clone(ctx, "g", console.RestoreRequest{As: "home", Storage: raftstate.DefaultStorage}))
 	a.wantVolumes(volume.Guests, 2)
 	w.does(move(0, raftstate.DefaultStorage))

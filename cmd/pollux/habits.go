@@ -98,7 +98,6 @@ var similarCommands = map[string]string{
 // verbHints has hints for guest verbs that correspond to no single command.
 var verbHints = map[string]string{
 	"destroy":   "`pollux guest stop NAME --force` powers a guest off, as in virsh; `pollux guest delete NAME` deletes it, as in qm",
-	"rename":    "guests cannot be renamed. `pollux guest clone NAME NEWNAME` creates a clone with a new name",
 	"autostart": "a started guest restarts automatically until you stop it. `pollux guest start-after` sets the start order",
 }
 

@@ -14,7 +14,6 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 		"guest start":                           "NAME is missing. Usage: `pollux guest start NAME`",
 		"guest status first b c":                "unexpected argument \"b c\". Usage: `pollux guest status NAME`",
 		"destroy ehr":                           "`pollux guest stop NAME --force` powers a guest off",
-		"guest rename a b":                      "guests cannot be renamed",
 		"dominfo ehr":                           "did you mean `pollux guest status NAME`?",
 		"suspend ehr":                           "did you mean `pollux guest suspend NAME`?",
 		"rm ehr":                                "did you mean `pollux guest delete NAME`?",

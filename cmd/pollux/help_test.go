@@ -60,7 +60,7 @@ func TestWaysToAskForHelp(t *testing.T) {
 func TestSummariesStartWithAVerb(t *testing.T) {
 	verbs := strings.Fields(`Accept Acknowledge Add Allow Cancel Change Check Clone Configure Confirm Connect Convert Create Delete
 		Disable Discard Enable Enter Exit Explain Export Forward Generate Import Inject Insert Inspect Issue Join List Manage Mark Measure
-		Migrate Move Pause Plan Print Recover Release Remove Renew Replace Report Reset Resize Restore Resume Revoke Rotate Run Save Schedule
+		Migrate Move Pause Plan Print Recover Release Remove Rename Renew Replace Report Reset Resize Restore Resume Revoke Rotate Run Save Schedule
 		Send Serve Set Show Shut Start Stop Suspend Terminate Test Upgrade Upload Verify Write`)
 	for _, c := range visibleCommands(helpTree(t)) {
 		first, _, _ := strings.Cut(c.Short, " ")

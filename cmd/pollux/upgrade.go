@@ -286,7 +286,9 @@ func awaitIdle(ctx context.Context, progress io.Writer, g *console.Guest, limit 
 		}
 		fresh = false
 		return workInProgress(g), nil
-	}, func(work string) { fmt.Fprintf(progress, "%s: waiting for %s\n", textfmt.Text(name), textfmt.Text(work)) })
+	}, func(work string) {
+		fmt.Fprintf(progress, "%s: waiting for %s\n", textfmt.Text(name), textfmt.Text(work))
+	})
 	if work != "" {
 		return nil, console.Errorf(console.CodeRefused, "%s is still in progress after %v, and would be aborted", work, limit)
 	}

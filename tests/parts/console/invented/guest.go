@@ -46,7 +46,7 @@ func (s *Site) WithPast(now time.Time) *Site {
 			"guests": []string{"ris"}, "pending": []M{{"host": "b", "done_bytes": 280 << 20}}},
 	})
 	s.Set("/images/pacs.ova/import", M{
-		"source_disks": []M{{"name": "Hard disk 1", "file": "pacs-1.vmdk", "data_bytes": 12 << 30}},
+		"source_disks":    []M{{"name": "Hard disk 1", "file": "pacs-1.vmdk", "data_bytes": 12 << 30}},
 		"source_networks": []string{"VM Network", "imaging"}, "changes": []string{"CD drive: use --cdrom to add a drive", "boot order: --boot-disk overrides this"},
 		"spec": M{
 			"firmware": "uefi", "memory_bytes": 8 << 30, "cpus": 4, "disks": []M{{"size_bytes": 80 << 30, "bus": "sata", "physical_block": 512}},
