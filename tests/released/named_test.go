@@ -127,7 +127,13 @@ func (r *fixtureRig) checkLocks(t *testing.T) {
 
 // A block goes bad on the primary before this version has read it. Only the release's checksums can tell which copy is good.
 func (r *fixtureRig) checkChecksums(t *testing.T) {
-	primary := r.awaitGuest(t, "pacs", "stopped").CurrentDisk
+	r.pollux(t, "a", "disk check %s", r.pacsSnapshot(t).Directory) // first, because it may share that block
+	var primary string
+	r.await(t, "two current copies", func() bool { // the release may have killed the primary before its last marker
+		g := r.awaitGuest(t, "pacs", "stopped")
+		primary = g.CurrentDisk
+		return g.Assignment.SecondDisk() != "" && len(g.Processes) == 0
+	})
 	corruptMedium(t, primary+pacsDisk)
 	r.pollux(t, "a", "guest start pacs")
 	r.awaitGuest(t, "pacs", "protected")
@@ -159,5 +165,4 @@ func (r *fixtureRig) checkNamedStorage(t *testing.T) {
 			t.Errorf("%s has the volumes %q, and its disk is %q: %v", host, volumes, target, err)
 		}
 	}
-	r.pollux(t, "a", "disk check %s", r.pacsSnapshot(t).Directory)
 }
