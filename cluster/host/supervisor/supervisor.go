@@ -602,7 +602,7 @@ func (k *Supervisor) dismiss(p reconcile.Steps, procs []*process.Process, a raft
 			if abandon {
 				o.SendKind(ipc.CommandAbandon)
 			}
-			if stray && !k.stop.killed.IsZero() {
+			if stray && !k.stop.killed.IsZero() && a.CleanStop.Term == 0 { // after a clean stop it only flushes its disks
 				o.Kill() // an immediate stop was requested
 			}
 		case time.Since(state.unwanted) > Grace:
