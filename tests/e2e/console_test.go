@@ -153,6 +153,8 @@ func TestManagingAGuestByClicking(t *testing.T) {
 	ada.Follow("Backup", "Add policy")
 	ada.Fill("", "Name", "nightly", "Schedule", "daily "+time.Now().UTC().Add(12*time.Hour).Format("15:04"), "Directory", backups)
 	ada.Follow("Save")
+	ada.Reads("Estimated space")
+	ada.Follow("Save")
 	ada.Reads("1 guest: " + largeGuest)
 	ada.Follow("Backup", largeGuest, "Back up now", "Back up now")
 	s.guestWhen(largeGuest, "a backup", func(g *console.Guest) bool {

@@ -195,12 +195,8 @@ func TestPagesAgreeWithStatus(t *testing.T) {
 			s.must(n.Cut(testbed.Unplugged, testbed.Replication))
 			return func() error { return n.Reconnect(testbed.Replication) }, []string{alarms.GuestNotProtected}
 		case oneWay:
-			if err := n.Impair(testbed.Replication, testbed.Outbound, testbed.Impairment{Loss: 100}); errors.Is(err, testbed.ErrNoImpairment) {
-				t.Skip(err)
-			} else {
-				s.must(err)
-			}
-			return func() error { return n.Impair(testbed.Replication, testbed.Outbound, testbed.Impairment{}) }, []string{alarms.GuestNotProtected}
+			restore := setQueue(t, n, "pfifo", "limit", "0") // unlike Impair, this needs no kernel module
+			return func() error { restore(); return nil }, []string{alarms.GuestNotProtected}
 		case smallPackets:
 			s.must(n.LimitMTU(testbed.Cluster, 1400))
 			return func() error { return n.LimitMTU(testbed.Cluster, 0) }, []string{alarms.PathMTU}

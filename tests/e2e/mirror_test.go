@@ -268,12 +268,21 @@ func (m *mirrored) dirty(rate int) {
 func (m *mirrored) limitLink(host, rate string) (lift func()) { return m.shapeLink(host, rate, "1m") }
 
 func (m *mirrored) shapeLink(host, rate, queue string) (lift func()) {
-	port, err := m.Node(host).Port(testbed.Replication)
-	m.must(err)
+	return setQueue(m.t, m.Node(host), "tbf", "rate", rate, "burst", "128k", "limit", queue)
+}
+
+// setQueue sets the qdisc of the replication link towards a machine.
+func setQueue(t *testing.T, n *demo.Node, qdisc ...string) (restore func()) {
+	port, err := n.Port(testbed.Replication)
+	if err != nil {
+		t.Fatal(err)
+	}
 	cable, err := net.InterfaceByIndex(port)
-	m.must(err)
-	run(m.t, "", "tc", "qdisc", "replace", "dev", cable.Name, "root", "tbf", "rate", rate, "burst", "128k", "limit", queue).done(m.t)
-	return func() { run(m.t, "", "tc", "qdisc", "del", "dev", cable.Name, "root") } // the cable goes with a host that is off
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, "", append([]string{"tc", "qdisc", "replace", "dev", cable.Name, "root"}, qdisc...)...).done(t)
+	return func() { run(t, "", "tc", "qdisc", "del", "dev", cable.Name, "root") } // the cable goes with a host that is off
 }
 
 func (m *mirrored) fallsBack() {
