@@ -83,6 +83,9 @@ func (k *Supervisor) copyTurn(v reconcile.View, procs []*process.Process) bool {
 		k.SetNote(fmt.Sprintf("the copy made no progress for %v, and is tried again every %v: %s", copyTimeout, copyRetryDelay, cmp.Or(v.Pair.RemoteFull, problem)))
 		c.due = now.Add(copyRetryDelay)
 	}
+	if slices.ContainsFunc(v.Processes, func(o reconcile.Process) bool { return o.Ready && !o.Pairs && !o.Outdated }) {
+		c.due = now.Add(copyRetryDelay) // the installed binary can't copy, so don't wait for progress
+	}
 	if !k.host.copyTurns.set(k.Guest, !now.Before(c.due)) {
 		c.progressAt = time.Time{}
 		return false
