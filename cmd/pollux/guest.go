@@ -191,7 +191,7 @@ func (p *app) guestRenameCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rename NAME NEW-NAME",
 		Short: "Rename a stopped guest",
-		Long: `Its history, restore points, plans and start order follow it, and it keeps its UUID, MAC addresses and disk serial
+		Long: `Its events, restore points, plans and start order follow it, and it keeps its UUID, MAC addresses and disk serial
 numbers. Existing backups keep their file names, and the next one is a full backup. The old name is free at once.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
