@@ -72,6 +72,9 @@ type storedGuest struct {
 	} `json:"backups"`
 }
 
+// formerDefault is the one migration of that state: from level 6 on, such a plan makes no more full backups.
+var formerDefault = regexp.MustCompile(`\s*"full_every": 7,`)
+
 func (r *fixtureRig) checkState(t *testing.T) {
 	for _, name := range []string{"a", "b", "w"} {
 		// A backup older than restorepoint.MissingRetention counts as the last one only when the catalog lists it.
@@ -79,9 +82,13 @@ func (r *fixtureRig) checkState(t *testing.T) {
 			list, err := r.client(name).RestorePoints(t.Context(), "ledger")
 			return err == nil && slices.ContainsFunc(list.Points, func(p restorepoint.Point) bool { return p.Kind == restorepoint.Backup && p.Number == 3 })
 		})
+		r.await(t, "the migrated plan on "+name, func() bool {
+			g, err := r.client(name).Guest(t.Context(), "ledger")
+			return err == nil && g.Backups.Plan.FullEvery == 0
+		})
 		for _, guest := range []string{"ledger", "vault"} {
 			var got, want storedGuest
-			noError(t, json.Unmarshal(r.pollux(t, name, "guest status %s -o json", guest), &got), json.Unmarshal(read(t, "want/"+guest+".json"), &want))
+			noError(t, json.Unmarshal(r.pollux(t, name, "guest status %s -o json", guest), &got), json.Unmarshal(formerDefault.ReplaceAll(read(t, "want/"+guest+".json"), nil), &want))
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("%s has\n%s\nwhere the release had\n%s", name, got, want)
 			}
