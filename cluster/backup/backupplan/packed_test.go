@@ -25,7 +25,7 @@ func nightlyChain(packed bool, firstDay, days int, damaged ...int) (c Chain) {
 	return c
 }
 
-func TestPackedBackupsExpireOneByOne(t *testing.T) {
+func TestPackedPointsAreCutSingly(t *testing.T) {
 	for name, c := range map[string]struct {
 		plan   Plan
 		chains []Chain
