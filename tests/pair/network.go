@@ -151,7 +151,11 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	at := now.Add(c.delay.duration(2 * time.Millisecond))
 	if c.delay.n(60) == 0 {
-		at = at.Add(c.delay.duration(60 * time.Millisecond))
+		longest := 60 * time.Millisecond
+		if c.n.w.quiet { // after the longest pause between two messages, that would exceed the silence timeout
+			longest = 50 * time.Millisecond
+		}
+		at = at.Add(c.delay.duration(longest))
 	}
 	c.far.segments++
 	if h := c.n.w.hardware; h != nil {
