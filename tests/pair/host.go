@@ -199,6 +199,7 @@ func (h *host) supervise(d *dice) {
 	if v.NeedsDisk() {
 		v.Disk = h.marks.read(volume, a)
 	}
+	h.seePair(&v, procs)
 	todo := reconcile.Decide(v)
 	if volume != h.volume() || volume.Off() {
 		return // what it has read is nothing

@@ -120,7 +120,7 @@ func (s stage) incident(t *testing.T, seed uint64, do func(p, r *process), l *ev
 	t.Helper()
 	synctest.Test(t, func(*testing.T) {
 		w = newWorld(seed, s.fs, s.dir)
-		w.quiet, w.hurts = true, true
+		w.quiet, w.hurts, w.startsMirrored = true, true, true
 		for _, name := range w.names {
 			w.hosts[name].hurt.Store(true)
 		}
@@ -130,7 +130,7 @@ func (s stage) incident(t *testing.T, seed uint64, do func(p, r *process), l *ev
 		}
 		w.undo.Go(w.guest)
 		w.respite()
-		w.sleep(silence)
+		w.sleep(sim.Outage) // a mirrored start needs the disks' first common base, which takes a second
 		a := w.assignment()
 		l.Begin()
 		do(w.process(a.Primary), w.process(a.Replica))

@@ -39,16 +39,18 @@ type world struct {
 	mute   atomic.Bool   // Raft has no majority
 	leader raft
 
-	undo      sync.WaitGroup // what ends with the schedule
-	resting   atomic.Bool    // the guest does nothing
-	hurts     bool           // pages of memory are damaged in this schedule
-	quiet     bool           // nothing goes wrong by itself
-	mistake   mistake        // that is made on purpose
-	syncPages int            // that are copied with one epoch
-	twoLinks  bool           // between the hosts
-	hardware  *hardware      // nil: latencies and the guest's steps are random
-	client    client
-	mode      raftstate.OutputMode // the guest's
+	undo    sync.WaitGroup // what ends with the schedule
+	resting atomic.Bool    // the guest does nothing
+	hurts   bool           // pages of memory are damaged in this schedule
+	// startsMirrored enables seePair, which needs both hosts to be up.
+	startsMirrored bool
+	quiet          bool      // nothing goes wrong by itself
+	mistake        mistake   // that is made on purpose
+	syncPages      int       // that are copied with one epoch
+	twoLinks       bool      // between the hosts
+	hardware       *hardware // nil: latencies and the guest's steps are random
+	client         client
+	mode           raftstate.OutputMode // the guest's
 
 	mu      sync.Mutex
 	story   []line
