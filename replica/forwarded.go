@@ -32,18 +32,19 @@ func (l *forwardLog) add(f checkpoint.Frame, now time.Duration) {
 	l.count++
 }
 
-// Forwarded returns the time from which frames may be left on the primary's host, and all that it has forwarded since
-// then.
-func (i *Image) Forwarded() (since time.Duration, frames []ipc.FrameID) {
+// Forwarded returns the last frames that the primary has forwarded.
+func (i *Image) Forwarded() ipc.Forwarded {
 	l := &i.forwarded
-	since = i.Arrived - forwardingDelay
+	f := ipc.Forwarded{Since: i.Arrived - forwardingDelay}
 	if l.count > maxForwarded {
-		since = max(since, l.ring[l.count%maxForwarded].at)
+		f.Since = max(f.Since, l.ring[l.count%maxForwarded].at)
 	}
 	for _, e := range l.ring[:min(l.count, maxForwarded)] {
-		if e.at >= since {
-			frames = append(frames, e.id)
+		if e.at >= f.Since {
+			f.Recent = append(f.Recent, e.id)
+		} else {
+			f.Earlier = append(f.Earlier, e.id)
 		}
 	}
-	return since, frames
+	return f
 }

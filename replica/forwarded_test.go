@@ -25,13 +25,14 @@ func TestForwarded(t *testing.T) {
 	add(2, 10, 2, i.Arrived)
 	add(3, resendBytes, 2, i.Arrived) // dropped
 	want := []ipc.FrameID{ipc.IdentifyFrame(ethernet(1, 10)), ipc.IdentifyFrame(ethernet(2, 10))}
-	if since, got := i.Forwarded(); since != i.Arrived-forwardingDelay || !slices.Equal(got, want) {
-		t.Errorf("%v since %v, want %v", got, since, want)
+	earlier := []ipc.FrameID{ipc.IdentifyFrame(ethernet(0, 10))}
+	if got := i.Forwarded(); got.Since != i.Arrived-forwardingDelay || !slices.Equal(got.Recent, want) || !slices.Equal(got.Earlier, earlier) {
+		t.Errorf("got %+v, want %v after %v", got, want, earlier)
 	}
 	for n := range 2 * maxForwarded {
 		add(n, 10, 1, i.Arrived+time.Duration(n))
 	}
-	if since, got := i.Forwarded(); since != i.Arrived+maxForwarded || len(got) != maxForwarded {
-		t.Errorf("%d frames since %v", len(got), since)
+	if got := i.Forwarded(); got.Since != i.Arrived+maxForwarded || len(got.Recent) != maxForwarded {
+		t.Errorf("%d frames since %v", len(got.Recent), got.Since)
 	}
 }

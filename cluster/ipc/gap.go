@@ -13,10 +13,17 @@ import (
 type Gap struct {
 	From time.Duration `json:"from"` // the previous primary's last message
 	To   time.Duration `json:"to"`   // from here on, the guest receives what reaches its taps
-	// Since is the time from which frames may be left on the previous primary's host. Forwarded identifies those that
-	// it has forwarded on the stream since then, which the guest must not get twice.
-	Since     time.Duration `json:"since,omitempty"`
-	Forwarded []FrameID     `json:"forwarded,omitempty"`
+	Forwarded
+}
+
+// Forwarded identifies the last frames that the previous primary has forwarded on the stream. The guest has those, and
+// needs the others that have reached its old tap.
+type Forwarded struct {
+	// Since is the time from which frames are left in that tap if the guest kept up with its input.
+	Since time.Duration `json:"since,omitempty"`
+	// Recent lists all frames forwarded since then, and Earlier some before. A slow guest's backlog begins among those.
+	Recent  []FrameID `json:"forwarded,omitempty"`
+	Earlier []FrameID `json:"earlier,omitempty"`
 }
 
 // FrameID is a checksum that identifies an Ethernet frame among those of a short interval.

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
@@ -95,6 +96,11 @@ type pingedGuest struct {
 func newPingedGuest(t *testing.T) *pingedGuest {
 	g := &pingedGuest{sleeper: newGuestInVLAN(t)}
 	g.senders = captureSenders(t)
+	// A busy machine starves the guest, whose tap would then drop requests even without a move.
+	for _, host := range []string{"a", "b"} {
+		_, err := g.stage.Node(host).Exec(t.Context(), "", "ip", "link", "set", taps.Name(g.name, 0), "txqueuelen", "10000")
+		uplinktest.Must(t, err)
+	}
 	var err error
 	g.pingers, err = demo.NewPingers(t.Context(), func(context.Context) (net.Conn, error) { return net.DialTimeout("tcp4", demo.GuestAddress, waitLimit) })
 	uplinktest.Must(t, err)

@@ -39,10 +39,9 @@ type request struct {
 	NIC   int    `json:"nic"`
 	// Term is the one in which the caller's process became the primary.
 	Term raftstate.Term `json:"term"`
-	// Since, To and Forwarded are those of ipc.Gap.
-	Since     time.Duration `json:"since"`
-	To        time.Duration `json:"to"`
-	Forwarded []ipc.FrameID `json:"forwarded,omitempty"`
+	// To and Forwarded are those of ipc.Gap.
+	To time.Duration `json:"to"`
+	ipc.Forwarded
 	// Cursor is that of the previous reply.
 	Cursor time.Duration `json:"cursor,omitempty"`
 }
@@ -63,18 +62,22 @@ type reply struct {
 }
 
 // addTap adds the frames of a tap that the guest has not got. mac is the guest's address.
+//
+// A slow guest leaves frames from before q.Since. They follow one that was forwarded. Of those, only TCP segments are
+// added: the guest may have read a frame that was not forwarded, and only TCP is sure to discard a duplicate.
 func (r *reply) addTap(q request, mac address, frames []frame) {
-	forwarded := map[ipc.FrameID]int{}
-	for _, id := range q.Forwarded {
-		forwarded[id]++
-	}
+	recent, earlier := countIDs(q.Recent), countIDs(q.Earlier)
+	forwarding := false
 	for _, f := range frames {
-		if f.at < q.Since {
-			continue
-		}
 		switch id := ipc.IdentifyFrame(f.data[headerSize:]); {
-		case forwarded[id] > 0:
-			forwarded[id]--
+		case f.at < q.Since:
+			if recent[id]+earlier[id] > 0 {
+				forwarding = true
+			} else if forwarding && f.isTCP() && f.source() != mac {
+				r.Tap = append(r.Tap, f.data)
+			}
+		case recent[id] > 0:
+			recent[id]--
 		case f.source() == mac:
 			r.Cursor, r.Announced = cmp.Or(r.Cursor, f.at), r.Announced || f.at >= q.To
 		case f.destination().isGroup() && f.at >= q.To: // it has reached the new tap too
@@ -82,6 +85,14 @@ func (r *reply) addTap(q request, mac address, frames []frame) {
 			r.Tap = append(r.Tap, f.data)
 		}
 	}
+}
+
+func countIDs(ids []ipc.FrameID) map[ipc.FrameID]int {
+	counts := make(map[ipc.FrameID]int, len(ids))
+	for _, id := range ids {
+		counts[id]++
+	}
+	return counts
 }
 
 // addUplinks adds the frames for an address that the bridge has dropped.
@@ -145,14 +156,15 @@ func (b *Buffer) fetch(ctx context.Context, c captures, peer string, q request, 
 	if err != nil {
 		return 0, err
 	}
-	q.Since, q.To, q.Forwarded = cmp.Or(gap.Since, gap.From)+offset, gap.To+offset, gap.Forwarded
+	q.Forwarded = gap.Forwarded
+	q.Since, q.To = cmp.Or(gap.Since, gap.From)+offset, gap.To+offset
 	for announced, pause := false, minPoll/2; ; throttle.Sleep(ctx, pause) {
 		var r reply
 		if failed := b.ask(ctx, peer, Call, q, &r); failed != nil {
 			return count, errors.Join(err, failed)
 		}
 		err = cmp.Or(err, inBursts(r.Tap, tap.send), inBursts(r.Uplink, b.throughUplink(c, n)))
-		q.Cursor, q.Forwarded, announced = r.Cursor, nil, announced || r.Announced
+		q.Cursor, q.Recent, q.Earlier, announced = r.Cursor, nil, nil, announced || r.Announced
 		switch frames := len(r.Tap) + len(r.Uplink); {
 		case frames > 0:
 			count, pause = count+frames, minPoll

@@ -32,7 +32,7 @@ func frameID(data []byte) ipc.FrameID { return ipc.IdentifyFrame(data[headerSize
 func TestMissedFrames(t *testing.T) {
 	const since, to, now = 2 * time.Second, 4 * time.Second, 5 * time.Second
 	repeated, announcement := datagram(client, "repeated"), packet(guestMAC, broadcast, 0, "")
-	q := request{Since: since, To: to, Forwarded: []ipc.FrameID{frameID(datagram(client, "forwarded")), frameID(repeated)}}
+	q := request{To: to, Forwarded: ipc.Forwarded{Since: since, Recent: []ipc.FrameID{frameID(datagram(client, "forwarded")), frameID(repeated)}}}
 	frames := []frame{
 		{datagram(client, "old"), since - 1},
 		{announcement, since}, // of an earlier failover
@@ -50,6 +50,26 @@ func TestMissedFrames(t *testing.T) {
 	}
 	if later.addTap(q, guestMAC, []frame{{announcement, to}}); !later.Announced || len(later.Tap) > 0 || later.Cursor != to {
 		t.Errorf("after the announcement: %+v", later)
+	}
+}
+
+// A guest that is behind with its input leaves frames in its tap that are older than the last checkpoint.
+func TestBacklogOfASlowGuest(t *testing.T) {
+	segment := func(text string) []byte { return packet(client, guestMAC, unix.IPPROTO_TCP, text) }
+	q := request{To: time.Hour, Forwarded: ipc.Forwarded{
+		Since: time.Minute, Earlier: []ipc.FrameID{frameID(segment("forwarded"))}, Recent: []ipc.FrameID{frameID(segment("forwarded late"))},
+	}}
+	var frames []frame
+	for i, data := range [][]byte{
+		segment("read before the guest was protected"), segment("forwarded"), segment("in another queue"), segment("forwarded late"),
+		datagram(client, "must not arrive twice"), packet(guestMAC, client, unix.IPPROTO_TCP, "the guest's own"), segment("unread"),
+	} {
+		frames = append(frames, frame{data, time.Duration(i)})
+	}
+	var r reply
+	r.addTap(q, guestMAC, frames)
+	if want := []string{"in another queue", "unread"}; r.Cursor != 0 || !slices.Equal(payloads(r.Tap), want) {
+		t.Errorf("got %q, cursor %v, want %q", payloads(r.Tap), r.Cursor, want)
 	}
 }
 
@@ -133,7 +153,7 @@ func TestNewHostFetchesUntilTheSwitchHasLearned(t *testing.T) {
 		return
 	}
 	h := newHost(t)
-	h.gap.Forwarded = []ipc.FrameID{7}
+	h.gap.Recent, h.gap.Earlier = []ipc.FrameID{7}, []ipc.FrameID{6}
 	h.send(h.other, packet(neighbour, broadcast, 0, ""))
 	replies := []reply{
 		{Tap: [][]byte{datagram(client, "first")}}, {}, {Tap: [][]byte{tagged(datagram(client, "second"), 20)}, Announced: true},
@@ -153,8 +173,8 @@ func TestNewHostFetchesUntilTheSwitchHasLearned(t *testing.T) {
 		if since := q.Since - ahead; member != "a" || call != Call || since > h.gap.From || since < h.gap.From-waitTimeout {
 			t.Errorf("%s to %s for a gap from %v: %+v", call, member, h.gap.From, q)
 		}
-		if len(replies) == 4 && !slices.Equal(q.Forwarded, h.gap.Forwarded) {
-			t.Errorf("the first request lists %v as forwarded", q.Forwarded)
+		if len(replies) == 4 && (!slices.Equal(q.Recent, h.gap.Recent) || !slices.Equal(q.Earlier, h.gap.Earlier)) {
+			t.Errorf("the first request lists %+v as forwarded", q.Forwarded)
 		}
 		if len(replies) > 0 {
 			*out.(*reply), replies = replies[0], replies[1:]
