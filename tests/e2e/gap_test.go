@@ -23,6 +23,8 @@ type idleClients struct {
 	t     *testing.T
 	conns []*net.TCPConn
 	count int
+	// handshakes counts retransmitted connection requests, whose timeout is always short.
+	handshakes uint32
 }
 
 func newIdleClients(t *testing.T) *idleClients {
@@ -33,6 +35,7 @@ func newIdleClients(t *testing.T) *idleClients {
 		t.Cleanup(func() { conn.Close() })
 		c.conns = append(c.conns, conn.(*net.TCPConn))
 	}
+	c.handshakes = c.retransmissions()
 	return c
 }
 
@@ -44,12 +47,18 @@ func (c *idleClients) ask() {
 	}
 }
 
-// awaitReplies returns the number of retransmissions so far.
-func (c *idleClients) awaitReplies() (retransmitted uint32) {
+// awaitReplies returns the number of retransmitted requests so far.
+func (c *idleClients) awaitReplies() uint32 {
 	for i, conn := range c.conns {
 		if reply, err := bufio.NewReader(conn).ReadString('\n'); reply != fmt.Sprintf(":%d\r\n", c.count) {
 			c.t.Fatalf("client %d, request %d: %q, %v", i, c.count, reply, err)
 		}
+	}
+	return c.retransmissions() - c.handshakes
+}
+
+func (c *idleClients) retransmissions() (retransmitted uint32) {
+	for _, conn := range c.conns {
 		raw, err := conn.SyscallConn()
 		uplinktest.Must(c.t, err)
 		uplinktest.Must(c.t, raw.Control(func(fd uintptr) {
