@@ -30,6 +30,7 @@ type backups struct {
 	cancel context.CancelCauseFunc
 
 	refreshing atomic.Bool // see refreshTracking
+	followers  sync.Map    // the *store.Follower of each site; see sendChanges
 }
 
 var errBackupStopped = errors.New("the backup was cancelled")
@@ -135,17 +136,10 @@ func (p *process) backUp(o ipc.Command, f *os.File) {
 	if files == nil {
 		return
 	}
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := p.untilStopped()
 	p.backups.cancel = cancel
 	p.watchers.Go(func() {
 		defer cancel(nil)
-		go func() {
-			select {
-			case <-p.stopped: // the guest has stopped, or this copy is obsolete
-				cancel(nil)
-			case <-ctx.Done():
-			}
-		}()
 		to, options, note := backupTargets(o, files, func() (raftstate.Epoch, error) { return p.awaitUpToDate(ctx) })
 		// A daemon that stops reading must not block the process's exit.
 		defer context.AfterFunc(ctx, func() {
@@ -185,6 +179,19 @@ func (p *process) backUp(o ipc.Command, f *os.File) {
 		})
 		p.notifyChange("")
 	})
+}
+
+// untilStopped returns a context that ends when the guest has stopped, or this copy is obsolete.
+func (p *process) untilStopped() (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	go func() {
+		select {
+		case <-p.stopped:
+			cancel(nil)
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
 }
 
 // checkpointTimeout is how long a backup on a replica waits for a message from the primary.

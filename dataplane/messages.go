@@ -36,7 +36,7 @@ func (p *process) capabilities() []string {
 	if p.agent != nil {
 		all = append(all, ipc.CommandThaw)
 	}
-	all = append(all, ipc.CommandExport, ipc.CommandPreseed, ipc.CapLockstep, ipc.CapPatches, ipc.CapBulk, ipc.CapHistory, ipc.CapSecondCopy, ipc.CapBlockQueries)
+	all = append(all, ipc.CommandExport, ipc.CommandPreseed, ipc.CommandSendChanges, ipc.CapLockstep, ipc.CapPatches, ipc.CapBulk, ipc.CapHistory, ipc.CapSecondCopy, ipc.CapBlockQueries)
 	if p.store.Growable() {
 		all = append(all, ipc.CapGrowDisks)
 	}
@@ -87,6 +87,8 @@ func (p *process) handleMessage(m ipc.Message) {
 		}
 	case m.Command != nil && m.Command.Kind == ipc.CommandRefreshTracking:
 		p.refreshTracking()
+	case m.Command != nil && m.Command.Kind == ipc.CommandSendChanges: // the site's settings are in the event log
+		p.sendChanges(m.Command.Changes, m.File)
 	case m.Command != nil && m.Command.Kind == ipc.CommandThaw: // the operation that it belongs to is in the event log
 		p.thaw.schedule(time.Duration(m.Command.ThawSeconds * float64(time.Second)))
 		p.notifyChange("")

@@ -12,7 +12,7 @@ import (
 
 // The daemon owns the files and checksums of a backup series. With a CommandBackup whose Stream is set, the process
 // therefore receives a connection instead of a file, the same for all disks, and sends each disk's content over it.
-// Each message is a header, followed by data if its kind is StreamData, StreamMemory or StreamSuspect. The daemon
+// Each message is a header, followed by data if its kind is StreamData, StreamMemory, StreamSuspect or StreamError. The daemon
 // answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
 
 // CapBackupStreams is in Hello.Capabilities if the process accepts a connection for a backup.
@@ -45,6 +45,8 @@ const (
 	StreamClone    // requests a clone of the first chunk of Bytes at Offset; the answer is the next offset
 	// StreamSuspect precedes the first StreamEnd, and its data describes the damage. An older daemon fails the backup.
 	StreamSuspect
+	// StreamError ends the stream of a CommandSendChanges, and its data is the reason.
+	StreamError
 )
 
 // MaxStreamData limits the data of one message, in bytes.
@@ -190,7 +192,7 @@ func (r *BackupReader) Next() (h StreamHeader, data []byte, err error) {
 	if err := binary.Read(r.conn, binary.LittleEndian, &h); err != nil {
 		return h, nil, err
 	}
-	if h.Kind != StreamData && h.Kind != StreamMemory && h.Kind != StreamSuspect {
+	if h.Kind != StreamData && h.Kind != StreamMemory && h.Kind != StreamSuspect && h.Kind != StreamError {
 		return h, nil, nil
 	}
 	if h.Bytes < 0 || h.Bytes > MaxStreamData {

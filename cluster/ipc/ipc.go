@@ -145,6 +145,8 @@ type Command struct {
 	// MayPause, with MemoryBufferBytes, is true if the guest runs in this process and may be paused. A guest that fails
 	// over to it in the meantime is not paused.
 	MayPause bool `json:"alone,omitempty"`
+	// Changes are the options of a CommandSendChanges.
+	Changes *Changes `json:"changes,omitempty"`
 	// StreamOptions apply to a CommandBackup with Near.
 	StreamOptions *StreamOptions `json:"stream_options,omitempty"`
 }

@@ -67,6 +67,8 @@ type BackupOptions struct {
 	// Before and After are called around the point in time, for example to freeze and thaw the guest's file systems.
 	// The backup includes every epoch that is committed when Before returns.
 	Before, After func() error
+	// Sequel builds on an earlier backup of the same Follower. It needs a Baseline too.
+	Sequel *Sequel
 	// Frozen chooses the point in time.
 	Frozen Frozen
 	// Cloner clones the disks instead. Targets then get only some Data, which replaces what was cloned.
@@ -88,6 +90,7 @@ type backup struct {
 
 	asOf      time.Time
 	done, all int64
+	compared  bool // checksums were needed
 }
 
 // diskBackup is one of its disks.
@@ -107,10 +110,12 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 	if len(to) != len(disks) {
 		return total, fmt.Errorf("%d targets for a backup of %d disks", len(to), len(disks))
 	}
-	if !s.copying.CompareAndSwap(false, true) {
-		return total, ErrBackupRunning
+	if o.Sequel == nil {
+		if !s.copying.CompareAndSwap(false, true) {
+			return total, ErrBackupRunning
+		}
+		defer s.copying.Store(false)
 	}
-	defer s.copying.Store(false)
 	if s.inconsistent.Load() && !s.w.isDirect() { // a guest is protected before the end of its resync is flushed
 		if err := s.awaitApplied(ctx); err != nil {
 			return total, err
@@ -130,10 +135,15 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 	if o.Cloner != nil {
 		return total, b.reflink(disks, to)
 	}
+	if o.Sequel != nil {
+		o.Sequel.begin()
+		defer func() { o.Sequel.end(b.disks) }()
+	}
 	defer func() {
 		for _, d := range b.disks {
-			d.pass.Close()
-			total.add(d.pass)
+			if total.add(d.pass); o.Sequel == nil {
+				d.pass.Close()
+			}
 		}
 	}()
 	for i, d := range disks {
@@ -184,6 +194,11 @@ func (b *backup) plan() error {
 		return err
 	}
 	for _, d := range b.disks {
+		if previous := b.Sequel.previous(d); previous != nil {
+			d.pass.PlanAfter(previous)
+			continue
+		}
+		b.compared = true
 		if err := d.pass.Plan(b.ctx, d.baseline); err != nil {
 			return fmt.Errorf("find the changed blocks of disk %d: %w", d.view.disk.number, err)
 		}
@@ -270,7 +285,9 @@ func (b *backup) copy() error {
 		}
 		d.view.close()
 	}
-	b.s.saveTracking(b.s.Base())
+	if b.compared { // a Follower runs every few seconds, and does not depend on the cache
+		b.s.saveTracking(b.s.Base())
+	}
 	return nil
 }
 

@@ -18,6 +18,8 @@ var errLate = errors.New("a disk of the guest is not responding")
 // gate is a barrier that all writes to a guest's disks pass. Code that copies the disks uses it to learn what was
 // written meanwhile, and to block writes briefly. Its zero value is open.
 type gate struct {
+	holder sync.Mutex // held by hold
+
 	mu         sync.Mutex
 	open       *sync.Cond
 	inside     int
@@ -75,6 +77,8 @@ func (g *gate) observe(fn func(disk int, offset, n int64)) (stop func()) {
 
 // hold calls fn while no write is in progress. New writes wait until it returns, and its context bounds that time.
 func (g *gate) hold(ctx context.Context, fn func(context.Context) error) error {
+	g.holder.Lock()
+	defer g.holder.Unlock()
 	g.mu.Lock()
 	if g.open == nil {
 		g.open = sync.NewCond(&g.mu)

@@ -1,6 +1,7 @@
 package cbt
 
 import (
+	"iter"
 	"os"
 
 	"github.com/zeebo/xxh3"
@@ -43,24 +44,35 @@ func Clone(original *os.File, copied string) {
 	if !from.Active() {
 		return
 	}
-	f, err := os.Open(copied)
+	Fill(copied, func(yield func(int64, *Sums) bool) {
+		sums := new(Sums)
+		for segment := range from.cached {
+			if from.entries(segment*SegmentBlocks, sums[:]); !yield(segment, sums) {
+				return
+			}
+		}
+	}, from.Damage()...)
+}
+
+// Fill gives an idle disk file a cache with the checksums of some segments, which stays valid when it is renamed
+// together with the file. A zero Sum is unknown. After an error there is no cache.
+func Fill(disk string, segments iter.Seq2[int64, *Sums], damage ...Damage) {
+	f, err := os.Open(disk)
 	if err != nil {
 		return
 	}
 	defer f.Close()
 	stamp := StampOf(f, nil)
 	stamp.File = Sum{} // a rename changes the ctime
-	to := OpenIdle(copied, stamp)
+	to := OpenIdle(disk, stamp)
 	defer to.Close(stamp)
 	if to.Enable() != nil {
 		return
 	}
-	sums := new(Sums)
-	for segment := range from.cached {
-		from.entries(segment*SegmentBlocks, sums[:])
+	for segment, sums := range segments {
 		to.importEntries(segment*SegmentBlocks, sums[:])
 	}
-	for _, d := range from.Damage() {
+	for _, d := range damage {
 		to.AddDamage(d)
 	}
 }

@@ -158,6 +158,25 @@ func (p *Pass) Plan(ctx context.Context, baseline Baseline) error {
 	})
 }
 
+// PlanAfter is Plan for a target that has what a previous pass has copied. That pass must still be open, and have the
+// same size.
+func (p *Pass) PlanAfter(previous *Pass) {
+	var zeroed Bitmap
+	p.t.mu.Lock()
+	p.read.Union(&previous.written)
+	zeroed.Union(&previous.zeroed)
+	p.t.mu.Unlock()
+	p.covered.Add(0, p.blocks)
+	allocated := Allocated(p.disk.NextData)
+	for block := range zeroed.All() {
+		if allocated(block) {
+			p.read.Add(block, block+1)
+		} else {
+			p.covered.Remove(block)
+		}
+	}
+}
+
 // Checkpoint adds the blocks written since NewPass or the last Checkpoint to those to read. What Copy reads must be no
 // older than the last Checkpoint, and may differ from the disk at that time only in the blocks of a later Written.
 func (p *Pass) Checkpoint() {

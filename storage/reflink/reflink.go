@@ -144,6 +144,23 @@ func pieceEnd(f *os.File, offset, end int64) (int64, error) {
 	return end, err
 }
 
+// CopyRange copies n bytes, and shares blocks where it can. Unlike the clone ioctl, it is allowed in a sandboxed process.
+func CopyRange(dst *os.File, to int64, src *os.File, from, n int64) error {
+	for end := from + n; from < end; {
+		switch copied, err := unix.CopyFileRange(int(src.Fd()), &from, int(dst.Fd()), &to, int(end-from), 0); {
+		case err == unix.EINTR:
+		case err == unix.EXDEV, err == unix.EINVAL: // another file system, or a block device
+			_, err := io.CopyN(io.NewOffsetWriter(dst, to), io.NewSectionReader(src, from, end-from), end-from)
+			return err
+		case err != nil:
+			return os.NewSyscallError("copy_file_range", err)
+		case copied == 0:
+			return io.ErrUnexpectedEOF
+		}
+	}
+	return nil
+}
+
 // Copy copies the range [offset, end) without sharing it.
 func Copy(dst, src *os.File, offset, end int64) error {
 	_, err := io.CopyN(io.NewOffsetWriter(dst, offset), io.NewSectionReader(src, offset, end-offset), end-offset)

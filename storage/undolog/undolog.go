@@ -212,7 +212,7 @@ func (l *Log) Save(disk int, from *os.File, sums *cbt.Tracker, offset int64) err
 	l, disk = l.holder(disk)
 	offset -= offset % RegionBytes
 	bit, n := l.first[disk]+offset/RegionBytes, min(RegionBytes, l.Size(disk)-offset)
-	err := copyRange(l.f, l.dataAt[disk]+offset, from, offset, n)
+	err := reflink.CopyRange(l.f, l.dataAt[disk]+offset, from, offset, n)
 	if err == nil && l.sumsAt != 0 {
 		err = binary.Write(io.NewOffsetWriter(l.f, l.sumsAt+bit*sumsBytes), binary.LittleEndian, sums.Export(offset, n))
 	}
@@ -258,28 +258,11 @@ func (l *Log) Regions(disk int) iter.Seq2[int64, int64] {
 func (l *Log) Restore(disk int, to *os.File, offset, n int64) (*cbt.Region, error) {
 	l, disk = l.holder(disk)
 	sums := new(cbt.Region)
-	err := copyRange(to, offset, l.f, l.dataAt[disk]+offset, n)
+	err := reflink.CopyRange(to, offset, l.f, l.dataAt[disk]+offset, n)
 	if err == nil && l.sumsAt != 0 {
 		err = binary.Read(io.NewSectionReader(l.f, l.sumsAt+(l.first[disk]+offset/RegionBytes)*sumsBytes, sumsBytes), binary.LittleEndian, sums)
 	}
 	return sums, err
-}
-
-// copyRange shares blocks where it can. Unlike the clone ioctl, it is allowed in a sandboxed process.
-func copyRange(dst *os.File, to int64, src *os.File, from, n int64) error {
-	for end := from + n; from < end; {
-		switch copied, err := unix.CopyFileRange(int(src.Fd()), &from, int(dst.Fd()), &to, int(end-from), 0); {
-		case err == unix.EINTR:
-		case err == unix.EXDEV: // the disk was hot-plugged on named storage, or has been moved
-			_, err := io.CopyN(io.NewOffsetWriter(dst, to), io.NewSectionReader(src, from, end-from), end-from)
-			return err
-		case err != nil:
-			return os.NewSyscallError("copy_file_range", err)
-		case copied == 0:
-			return io.ErrUnexpectedEOF
-		}
-	}
-	return nil
 }
 
 // Space returns the free and total bytes of the file system that keeps a disk's regions.

@@ -31,6 +31,19 @@ func (p *Process) StreamWithMemory(path string, names []string, options ipc.Stre
 	})
 }
 
+// SendChanges makes the process send its disks for a site's standby (ipc.CommandSendChanges) over the returned connection,
+// which the caller owns.
+func (p *Process) SendChanges(c ipc.Changes) (*os.File, error) {
+	if !p.Supports(ipc.CommandSendChanges) { // before level 6
+		return nil, errors.New("the guest's process runs an earlier version without standby disks: upgrade it with `pollux guest renew`")
+	}
+	theirs, mine, err := socketPair()
+	if err == nil {
+		p.sendWithSocket(ipc.Command{Kind: ipc.CommandSendChanges, Changes: &c}, theirs)
+	}
+	return mine, err
+}
+
 func (p *Process) stream(path string, names []string, complete func(*ipc.Command)) (job *BackupJob, conn *os.File, err error) {
 	if !p.Supports(ipc.CapBackupStreams) {
 		return nil, nil, ErrNoSeries
