@@ -54,13 +54,15 @@ type SiteOrder struct {
 // SiteTakeoverRequest restores and starts the guests of a site: POST /api/v1/sites/{name}/takeover, on the host with
 // the copies. It does not wait.
 type SiteTakeoverRequest struct {
-	// Bridges maps the guests' bridges to local ones.
+	// Bridges maps the guests' bridges to local ones, in addition to the site's settings.
 	Bridges map[string]string `json:"bridges,omitempty"`
 	Guests  []string          `json:"guests,omitempty"` // empty: all
 	// Before excludes copies that arrived after this time.
 	Before time.Time `json:"before,omitzero"`
 	// AcceptOlder names the guests that may be restored from an older copy because a newer one is damaged. A dry run marks them.
 	AcceptOlder []string `json:"accept_older,omitempty"`
+	// Force fails over although the site is still sending to standby disks.
+	Force bool `json:"force,omitempty"`
 	// Confirm is the site's name. With it the operator asserts that the site is down.
 	Confirm  string `json:"confirm,omitempty"`
 	Operator string `json:"operator,omitempty"`
@@ -71,6 +73,36 @@ type SiteTakeoverRequest struct {
 type SiteTakeover struct {
 	Guests   []site.Taken `json:"guests"` // in their order
 	Warnings []string     `json:"warnings,omitempty"`
+}
+
+// SiteMoveRequest moves the guests to the site that has their standby disks: POST /api/v1/sites/{name}/move, on a host of
+// the site where they run. It does not wait: Site.Move has the progress.
+type SiteMoveRequest struct {
+	// Prepare only begins to send the guests back to a site that they have failed over from.
+	Prepare bool `json:"prepare,omitempty"`
+	// Confirm is the site's name.
+	Confirm  string `json:"confirm,omitempty"`
+	Operator string `json:"operator,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// SiteMove describes what a move does, or would do.
+type SiteMove struct {
+	Guests []string `json:"guests"`
+	// Link is the name of the Site that reports the move, and Address is where the disks are sent.
+	Link     string   `json:"link"`
+	Address  string   `json:"address"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// MoveToSite begins a planned move.
+func (c *Client) MoveToSite(ctx context.Context, name string, r SiteMoveRequest) (*SiteMove, error) {
+	return call[SiteMove](ctx, c, http.MethodPost, "/sites/"+url.PathEscape(name)+"/move", r)
+}
+
+// CancelSiteMove gives up a planned move, and lists the sites.
+func (c *Client) CancelSiteMove(ctx context.Context, name string, r SiteOrder) (*[]Site, error) {
+	return call[[]Site](ctx, c, http.MethodDelete, "/sites/"+url.PathEscape(name)+"/move", r)
 }
 
 // Sites lists the other sites, with the newest copy of each guest.

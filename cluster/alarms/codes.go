@@ -37,10 +37,12 @@ const (
 	DiskMisplaced      = "disk-misplaced"      // a host has missed a disk move, or a disk is outside all configured storage
 	VolumesUnowned     = "volumes-unowned"     // a storage has files that no guest or snapshot owns
 
-	SiteCopyOld   = "site-copy-old"   // a guest's newest complete copy at the second site is too old, or missing
-	SiteTakenOver = "site-taken-over" // the second site runs this cluster's guests
-	SiteUnchecked = "site-unchecked"  // guests booted without a reply from the second site
-	DrillOverdue  = "drill-overdue"   // a scheduled drill has not passed
+	SiteCopyOld   = "site-copy-old"       // a guest's newest complete copy at the second site is too old, or missing
+	SiteBehind    = "site-standby-behind" // a guest's standby disks at the second site miss its RPO, or are not updated
+	SiteNotReady  = "site-not-ready"      // a site failover could not start a guest
+	SiteTakenOver = "site-taken-over"     // the second site runs this cluster's guests
+	SiteUnchecked = "site-unchecked"      // guests booted without a reply from the second site
+	DrillOverdue  = "drill-overdue"       // a scheduled drill has not passed
 
 	NoQuorum          = "no-majority"      // Raft cannot commit
 	NoSpareVoter      = "no-spare-voter"   // losing one more voter would lose the quorum
@@ -159,6 +161,8 @@ var kinds = map[string]kind{
 	VolumesUnowned:     {Warning, "a-storage-has-unowned-volumes"},
 
 	SiteCopyOld:   {Warning, "a-copy-at-another-site-is-too-old"},
+	SiteBehind:    {Warning, "standby-disks-are-behind"},
+	SiteNotReady:  {Warning, "a-guest-could-not-start-at-the-recovery-site"},
 	SiteTakenOver: {Critical, "another-site-has-taken-over"},
 	SiteUnchecked: {Critical, "guests-booted-without-a-reply-from-the-other-site"},
 	DrillOverdue:  {Warning, "a-drill-is-overdue"},

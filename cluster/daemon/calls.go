@@ -25,6 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/site/sitesync"
 )
 
 // call is an RPC that a member serves to other members.
@@ -74,6 +75,7 @@ func (d *Daemon) calls() []call {
 		{library.ProgressCall, everyMember, d.guests.Library.AnswerProgress},
 		{diskjobs.Call, everyMember, d.guests.DiskJobs.Answer},
 		{diskjobs.RefreshCall, hostsOnly, d.guests.DiskJobs.AnswerRefresh},
+		{sitesync.ReportCall, everyMember, d.guests.Sites.AnswerReport},
 		{cosign.HeadsCall, everyMember, d.cosigner.AnswerHeads},
 		{cosign.RecordsCall, everyMember, d.cosigner.AnswerRecords},
 		{cosign.ConfirmCall, everyMember, d.cosigner.AnswerConfirm},

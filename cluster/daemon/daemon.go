@@ -395,6 +395,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		d.tasks.Go(func() { d.guests.Places.EvacuateReplicas(d.ctx) })
 		d.tasks.Go(func() { d.guests.Places.RunMoves(d.ctx) })
 	}
+	d.tasks.Go(func() { d.guests.Sites.FollowReports(d.ctx) })
 	d.tasks.Go(func() { periodic.Run(d.ctx, d.log, d.node.Current, planned...) })
 	d.log.Info("daemon is up", zap.String("name", d.name), zap.String("role", string(d.role)), zap.String("cluster_address", d.cfg.ClusterAddress))
 	return nil

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"path/filepath"
 
 	"github.com/pollux-ha/pollux/cluster/backup/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/backup/catalog"
@@ -21,6 +22,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/placement/admission"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site/sitesync"
+	"github.com/pollux-ha/pollux/cluster/site/standby"
 )
 
 // Guests holds the components that implement guest operations.
@@ -59,9 +61,10 @@ func (d *Daemon) newGuests() (g Guests) {
 		Signatures: d.signatures,
 	})
 	g.Storage = d.newStorage()
+	standbys := standby.NewStore(filepath.Join(d.cfg.StateDir, "standby"))
 	g.DiskJobs = diskjobs.New(diskjobs.Deps{
 		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors, Agents: g.Agents, Peers: d.peers,
-		Storage: g.Storage, Catalog: g.Catalog, Keyring: d.keyring, Records: d.records, Log: d.operators, Signatures: d.signatures,
+		Storage: g.Storage, Catalog: g.Catalog, Standbys: standbys, Keyring: d.keyring, Records: d.records, Log: d.operators, Signatures: d.signatures,
 	})
 	plans := backupjobs.Deps{
 		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Supervisors: d.supervisors,
@@ -94,6 +97,7 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Sites = sitesync.New(sitesync.Deps{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
 		Operators: d.operators, Records: d.records, Events: d.audit, Catalog: g.Catalog, Keyring: d.keyring,
+		Cluster: d.cluster.ID, Standbys: standbys, Peers: d.peers,
 	})
 	g.Catalog.AddSource(g.Sites.Locations)
 	g.Catalog.OnDamage = func(ctx context.Context, p restorepoint.Point) {

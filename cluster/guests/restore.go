@@ -109,7 +109,9 @@ func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err erro
 	}
 	p.Request = w.Request
 	var hosts []string
-	if w.Kind == hostinfo.JobRestore {
+	if w.From.Standby != "" {
+		hosts = []string{w.Host}
+	} else if w.Kind == hostinfo.JobRestore {
 		hosts, err = r.selectPoint(ctx, &p, w, a)
 	} else {
 		hosts, err = r.candidates(w, reports)

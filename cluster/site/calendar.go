@@ -9,7 +9,10 @@ import (
 
 // Level returns the cluster level that the settings need.
 func (s Settings) Level() int {
-	if s.From == nil {
+	switch {
+	case s.To != nil && (s.To.HasRPO() || s.To.ReturnAddress != ""), s.From != nil && (s.From.Standby || !s.From.isZero()):
+		return StandbyLevel
+	case s.From == nil:
 		return 0
 	}
 	return max(s.From.Level(), retention.LockLevel(s.From.LockSeconds), backupplan.TargetLevel(s.From.Directory), backupplan.TargetLevel(s.From.ReuseBackups))

@@ -3,6 +3,7 @@
 package site
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/names"
@@ -48,7 +50,24 @@ type Site struct {
 	RevokedSecret string `json:"revoked_secret,omitempty"`
 	// TakenOver is when its guests failed over to this cluster.
 	TakenOver time.Time `json:"taken_over,omitzero"`
+	// Move is the ID of the planned move that brought them, if it was one.
+	Move string `json:"move,omitempty"`
+
+	// ReturnOf names the site that this link sends guests back from or to. Pollux sets it up, with standby disks only.
+	ReturnOf string `json:"return_of,omitempty"`
+	// Follows is the TakenOver of the opposite link, at the other site, after which this one was last opened.
+	Follows time.Time `json:"follows,omitzero"`
+	// Issued is the token of a receiving return link, which heartbeats offer to the other site.
+	Issued string `json:"issued,omitempty"`
+	// Paused is true for a sending return link until an administrator or a planned move starts it.
+	Paused bool `json:"paused,omitempty"`
+
+	// Version is that of the document from which it was read.
+	Version uint64 `json:"-"`
 }
+
+// Retains reports whether the link carries retained copies.
+func (s *Site) Retains() bool { return s.ReturnOf == "" }
 
 // Settings are the administrator's settings for a site.
 type Settings struct {
@@ -63,7 +82,15 @@ type Settings struct {
 type To struct {
 	Address   string   `json:"address"`              // the api_address of the receiving host
 	RateBytes int64    `json:"rate_bytes,omitempty"` // per second, for all hosts together; 0 for no limit
-	Guests    []string `json:"guests,omitempty"`     // if empty, all that have a backup plan
+	Guests    []string `json:"guests,omitempty"`     // if empty, all that have a backup plan or an RPO
+	// RPOSeconds is how far the standby disks may be behind, and GuestRPOSeconds has exceptions. With 0 they follow the
+	// scheduled backups.
+	RPOSeconds      int64            `json:"rpo_seconds,omitempty"`
+	GuestRPOSeconds map[string]int64 `json:"guest_rpo_seconds,omitempty"`
+	// ReturnAddress is the api_address of one of this cluster's hosts, as the other site reaches it for a move back. If
+	// it is empty, any host's is used.
+	ReturnAddress string `json:"return_address,omitempty"`
+	ReturnHost    string `json:"return_host,omitempty"` // the one on which ReturnAddress was set
 }
 
 // From configures how received copies are kept.
@@ -80,6 +107,9 @@ type From struct {
 	// deleted guest of that name, and ReuseBackups its newest backup in that directory.
 	ReuseDisks   bool   `json:"reuse_disks,omitempty"`
 	ReuseBackups string `json:"reuse_backups,omitempty"`
+	// Standby keeps each guest's disks ready to boot. They may take as much space as QuotaBytes again.
+	Standby bool `json:"standby,omitempty"`
+	Mapping
 }
 
 // Complete fills in the defaults and validates the settings.
@@ -97,7 +127,7 @@ func (s *Settings) Complete() error {
 		if s.From.ReuseBackups != "" {
 			errs = append(errs, errdefs.At("reuse_backups", backupplan.CheckTarget(s.From.ReuseBackups)))
 		}
-		if s.From.QuotaBytes <= 0 {
+		if errs = append(errs, s.From.check()); s.From.QuotaBytes <= 0 {
 			errs = append(errs, errdefs.At("quota_bytes", errors.New("specify a quota: the disk space that the site's copies may use")))
 		}
 	}
@@ -114,13 +144,20 @@ func complete(seconds *int64, fallback time.Duration, what string) error {
 	return nil
 }
 
+func isAddress(text string) bool {
+	u, err := url.Parse("https://" + text)
+	return err == nil && u.Host == text && u.Hostname() != "" && u.Port() != "" && len(text) <= maxAddressLength
+}
+
 func (t *To) check() error {
-	switch u, err := url.Parse("https://" + t.Address); {
-	case err != nil || u.Host != t.Address || u.Hostname() == "" || u.Port() == "" || len(t.Address) > maxAddressLength:
+	switch {
+	case !isAddress(t.Address):
 		return errdefs.At("address", errors.New("specify the api_address of the other site's host, like 10.78.1.1:7702"))
+	case t.ReturnAddress != "" && !isAddress(t.ReturnAddress):
+		return errdefs.At("return_address", errors.New("specify the api_address of a host of this cluster, like 10.77.1.1:7702"))
 	case t.RateBytes != 0 && t.RateBytes < MinRate:
 		return errdefs.At("rate_bytes", fmt.Errorf("the rate must be at least %d KiB/s", MinRate>>10))
-	case len(t.Guests) > MaxGuests:
+	case max(len(t.Guests), len(t.GuestRPOSeconds)) > MaxGuests:
 		return errdefs.At("guests", fmt.Errorf("a site accepts at most %d guests", MaxGuests))
 	}
 	for _, guest := range t.Guests {
@@ -128,14 +165,23 @@ func (t *To) check() error {
 			return errdefs.At("guests", err)
 		}
 	}
-	return nil
+	for guest, seconds := range t.GuestRPOSeconds {
+		if err := cmp.Or(names.Guest(guest), checkRPO(seconds)); err != nil {
+			return errdefs.At("guest_rpo_seconds", err)
+		}
+	}
+	return errdefs.At("rpo_seconds", checkRPO(t.RPOSeconds))
 }
 
 // Of reads the document of a site.
 func Of(d docstore.Document) (s Site, is bool) {
-	if json.Unmarshal(d.Body, &s) != nil || s.Name != d.Name || s.Complete() != nil {
+	if json.Unmarshal(d.Body, &s) != nil || s.Name != d.Name {
 		return Site{}, false
 	}
+	if receivesReturn := s.ReturnOf != "" && s.From != nil; !receivesReturn && s.Complete() != nil { // it has no directory
+		return Site{}, false
+	}
+	s.Version = d.Version
 	return s, true
 }
 
@@ -149,6 +195,12 @@ type Record struct {
 	// Intent is what the sender has last reported, and IntentSince when the receiver learned it.
 	Intent      Intent    `json:"intent,omitempty"`
 	IntentSince time.Time `json:"intent_since,omitzero"`
+	// HasStandby is true if the receiver has begun a standby of the guest.
+	HasStandby bool `json:"has_standby,omitempty"`
+	// Arriving is the receiver's restore in a site failover. Once it is committed, Taken has the site's TakenOver, until
+	// the guest has gone back.
+	Arriving *Arriving `json:"arriving,omitempty"`
+	Taken    time.Time `json:"taken,omitzero"`
 
 	// The remaining fields are the sender's. Sending is the backup in transit, and Done the time of the last one that
 	// needs no further attempt.
@@ -159,6 +211,12 @@ type Record struct {
 	OfBytes int64 `json:"of_bytes,omitempty"`
 	// TakenOver is true if the other site refuses copies, because it runs the guests.
 	TakenOver bool `json:"taken_over,omitempty"`
+	// Returned identifies the site failover or move from which the guest has come back (Claim).
+	Returned time.Time `json:"returned,omitzero"`
+	// Kept is a term of the guest in which its disks here held nothing that is not also elsewhere, as after a planned move.
+	Kept *raftstate.Term `json:"kept,omitempty"`
+	// Restart is true if a planned move stops the guest.
+	Restart bool `json:"restart,omitempty"`
 	// Unchecked is true if the guest booted without a reply from the other site, and none has come since.
 	Unchecked bool `json:"unchecked,omitempty"`
 	// Ran is true if the guest was meant to run at some time while it was sent back to a failed site.
@@ -172,6 +230,20 @@ type Record struct {
 	Renewed time.Time `json:"renewed,omitzero"`
 	// Created identifies the guest that was sent, among guests of the same name.
 	Created uint64 `json:"created,omitempty"`
+}
+
+// IsKept reports whether a guest's disks at the sender may be replaced without saving them.
+func (r *Record) IsKept(a *raftstate.Assignment) bool {
+	return r.Kept != nil && !a.Runs() && a.InTerm(*r.Kept)
+}
+
+// Arriving is what the evidence of a guest's site failover needs, should the daemon exit during its restore.
+type Arriving struct {
+	Job string `json:"job"`
+	// LostSince is the time of its copy. DownSince is when it was last known to run, or zero if it was stopped.
+	LostSince time.Time `json:"lost_since"`
+	DownSince time.Time `json:"down_since,omitzero"`
+	Starts    bool      `json:"starts,omitempty"`
 }
 
 // Base is a packed backup that the other site has as a set of qcow2 images. The next copy has the changes since then.

@@ -3,6 +3,7 @@ package site
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Waits reports whether the guest has yet to be restored.
@@ -13,6 +14,8 @@ func (g Taken) Description() string {
 	switch {
 	case g.Error != "":
 		return "failover failed: " + g.Error
+	case g.Standby && !g.Done && !g.Stopped:
+		return "to be started from its standby disks"
 	case g.Done && g.Stopped:
 		return "restored, stays stopped"
 	case g.Stopped:
@@ -23,6 +26,37 @@ func (g Taken) Description() string {
 	return "to be restored and started"
 }
 
+// Age describes how far a standby is behind. s may be nil.
+func (s *Standby) Age(now time.Time) string {
+	switch {
+	case s == nil:
+		return "-"
+	case s.Time.IsZero():
+		return "none"
+	}
+	return max(0, now.Sub(s.Time)).Round(time.Second).String() + " behind"
+}
+
+// notes describes what is wrong with a standby, or in progress. s may be nil.
+func (s *Standby) notes() (parts []string) {
+	if s == nil {
+		return nil
+	}
+	if s.Behind {
+		parts = append(parts, "the standby is too old")
+	}
+	if s.ID == "" && s.Error == "" {
+		parts = append(parts, fmt.Sprintf("%d MiB of the first standby copy received", s.Bytes>>20))
+	}
+	if s.Error != "" {
+		parts = append(parts, "the standby is not updated: "+s.Error)
+	}
+	if s.Problem != "" {
+		parts = append(parts, "could not start: "+s.Problem)
+	}
+	return parts
+}
+
 // Description describes the state of a copy, apart from its age.
 func (t Status) Description(c Copy) string {
 	for _, g := range t.Takeover {
@@ -31,6 +65,12 @@ func (t Status) Description(c Copy) string {
 		}
 	}
 	switch {
+	case c.Moved:
+		return "moved to the other site"
+	case t.Move.Active():
+		return "moving: " + t.Move.Description()
+	case t.Paused:
+		return "not sent until `pollux site move " + t.ReturnOf + "`"
 	case !t.TakenOver.IsZero():
 		return "the site was failed over at " + t.TakenOver.UTC().Format("2006-01-02 15:04 UTC")
 	case t.Revoked:
@@ -46,6 +86,10 @@ func (t Status) Description(c Copy) string {
 	if c.Overdue {
 		parts = append(parts, "too old")
 	}
+	if c.Current {
+		parts = append(parts, "current: the guest has not run since")
+	}
+	parts = append(parts, c.Standby.notes()...)
 	if c.Sending {
 		parts = append(parts, fmt.Sprintf("%.0f %% of the next one received", 100*float64(c.Bytes)/float64(max(c.OfBytes, 1))))
 	}

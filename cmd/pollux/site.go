@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,9 +18,9 @@ import (
 )
 
 func (p *app) siteCommand() *cobra.Command {
-	return commandGroup("site", "Manage disaster recovery to another site", `Keeps off-site copies of guests on another cluster. The receiving site issues a token, and the sending site transfers
-the backups created by its backup plans. If the sending site is lost, its guests can fail over to the receiving site.`,
-		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteFailoverCommand(),
+	return commandGroup("site", "Manage disaster recovery to another site", `Keeps off-site copies of guests on another cluster. The receiving site issues a token. It keeps each guest's disks
+ready to boot, and retains the scheduled backups. The guests can fail over or move to it, and back.`,
+		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteFailoverCommand(), p.siteMoveCommand(),
 		p.siteOperationCommand("revoke NAME", "Revoke a site's token; its copies remain usable", "can no longer send copies", (*console.Client).RevokeSite),
 		p.siteOperationCommand("remove NAME", "Remove a site and stop transfers; no files are deleted", "removed; its files are kept", (*console.Client).RemoveSite))
 }
@@ -75,6 +75,7 @@ func (p *app) siteAcceptCommand() *cobra.Command {
 	var from console.SiteFrom
 	var quota, keep, file string
 	var allowDeletion bool
+	var bridges, storage []string
 	cmd := &cobra.Command{
 		Use: "accept NAME --directory DIRECTORY --quota SIZE --token-file FILE", Short: "Accept site copies from another site on this host",
 		Long: `This host receives the copies at its api_address. The token permits only uploading copies and cannot be retrieved later.
@@ -90,6 +91,16 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 		kept := keepOmitted(cmd, &from, current.From)
 		if from.Directory == "" || quota == "" && !kept || file == "" && current.From == nil {
 			return usagef("--directory, --quota and --token-file are required")
+		}
+		if current.From == nil && !cmd.Flags().Changed("standby") {
+			keys, err := p.client().Encryption(cmd.Context())
+			if err != nil {
+				return err
+			}
+			from.Standby = !keys.Enabled
+		}
+		if err := cmp.Or(changeMapping(&from.Bridges, "bridge", bridges), changeMapping(&from.Storage, "storage", storage)); err != nil {
+			return err
 		}
 		if from.Directory = filepath.Clean(from.Directory); from.ReuseBackups != "" {
 			from.ReuseBackups = filepath.Clean(from.ReuseBackups)
@@ -137,6 +148,10 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 	f.StringVar(&keep, "keep", fmt.Sprintf("%.0fd", site.DefaultKeep.Hours()/24), "minimum retention of the site copies")
 	calendarFlags(f, &from.Calendar)
 	lockFlag(f, &from.LockSeconds)
+	f.BoolVar(&from.Standby, "standby", false, "keep each guest's disks ready to boot, unencrypted (default for a new site, unless encryption is enabled)")
+	f.StringSliceVar(&bridges, "bridge", nil, "map a guest bridge to a local bridge, e.g. lan=br0, or one VLAN, e.g. lan/20=br0/120; lan= removes it")
+	f.StringSliceVar(&storage, "storage", nil, "map a storage to a local one, e.g. bulk=pool or default=pool")
+	f.StringVar(&from.CPU, "cpu", "", "CPU policy for the guests here, instead of their own")
 	f.BoolVar(&allowDeletion, "allow-deletion", false, "confirm a shorter retention or lock")
 	f.BoolVar(&from.ReuseDisks, "reuse-disks", false, "for failback: reuse data from the disks of deleted guests with the same names on this host")
 	f.StringVar(&from.ReuseBackups, "reuse-backups", "", "for failback: reuse data from the guests' newest backups in this directory or s3:NAME/PREFIX")
@@ -145,14 +160,32 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 	return p.withOutput(withDryRun(cmd))
 }
 
+// changeMapping applies the values of an option: THERE=HERE sets an entry, and THERE= removes it.
+func changeMapping(m *map[string]string, option string, values []string) error {
+	for _, value := range values {
+		there, here, valid := strings.Cut(value, "=")
+		if !valid {
+			return usagef("--%s %s: expected THERE=HERE", option, value)
+		}
+		if *m == nil {
+			*m = map[string]string{}
+		}
+		if (*m)[there] = here; here == "" {
+			delete(*m, there)
+		}
+	}
+	return nil
+}
+
 func (p *app) siteSendCommand() *cobra.Command {
 	var to console.SiteTo
-	var rate, file string
+	var rate, file, rpo string
+	var guestRPO []string
 	var all bool
 	cmd := &cobra.Command{
-		Use: "send NAME --address ADDRESS --token-file FILE", Short: "Send scheduled backups to another site",
-		Long: `Sends every backup created by a backup plan to the site that issued the token with "pollux site accept". Interrupted
-transfers resume. For an existing site, omitted settings and the token stay.`,
+		Use: "send NAME --address ADDRESS --token-file FILE", Short: "Send guests to another site",
+		Long: `Sends every scheduled backup to the site that issued the token with "pollux site accept", and with --rpo also the guests'
+current changes. Interrupted transfers resume. For an existing site, omitted settings and the token stay.`,
 		Args: cobra.ExactArgs(1),
 	}
 	maxAge := maxAgeFlag(cmd)
@@ -175,6 +208,9 @@ transfers resume. For an existing site, omitted settings and the token stay.`,
 				return err
 			}
 		}
+		if err := setRPO(&to, rpo, guestRPO); err != nil {
+			return err
+		}
 		if file != "" {
 			if r.Token, err = readToken(cmd, file); err != nil {
 				return err
@@ -192,10 +228,41 @@ transfers resume. For an existing site, omitted settings and the token stay.`,
 	f.StringVar(&to.Address, "address", "", "api_address of the receiving host, as reachable from this site")
 	f.StringVar(&file, "token-file", "", "file with the token from the receiving site")
 	f.StringVar(&rate, "rate", "", "bandwidth limit in bytes per second, e.g. 2M; 0 is unlimited")
+	f.StringVar(&rpo, "rpo", "", "send changes continuously, so that standby disks are at most this far behind, e.g. 15s; 0 sends only scheduled backups")
+	f.StringSliceVar(&guestRPO, "guest-rpo", nil, "set the RPO of single guests, e.g. ehr=15s,archive=0; ehr= removes the exception")
+	f.StringVar(&to.ReturnAddress, "return-address", "", "api_address of this host as the other site reaches it, for a move back (default: any host's)")
 	f.StringSliceVar(&to.Guests, "guest", nil, "send only these guests")
-	f.BoolVar(&all, "all-guests", false, "send all guests with a backup plan, as a new site does by default")
+	f.BoolVar(&all, "all-guests", false, "send all guests with a backup plan or an RPO, as a new site does by default")
 	resetFlag(f)
 	return p.withOutput(withDryRun(cmd))
+}
+
+// setRPO applies --rpo and --guest-rpo to a site's settings.
+func setRPO(to *console.SiteTo, all string, byGuest []string) (err error) {
+	parse := func(option, text string) (int64, error) {
+		if text == "0" {
+			return 0, nil
+		}
+		return optionSeconds(option, text)
+	}
+	if all != "" {
+		if to.RPOSeconds, err = parse("rpo", all); err != nil {
+			return err
+		}
+	}
+	if to.GuestRPOSeconds == nil {
+		to.GuestRPOSeconds = map[string]int64{}
+	}
+	for _, value := range byGuest {
+		if guest, text, valid := strings.Cut(value, "="); !valid {
+			return usagef("--guest-rpo %s: expected GUEST=DURATION, such as ehr=15s", value)
+		} else if text == "" {
+			delete(to.GuestRPOSeconds, guest)
+		} else if to.GuestRPOSeconds[guest], err = parse("guest-rpo", text); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *app) siteOperationCommand(use, short, done string, send func(*console.Client, context.Context, string, console.SiteOrder) (*[]console.Site, error)) *cobra.Command {
@@ -222,7 +289,7 @@ func (p *app) siteListCommand() *cobra.Command {
 }
 
 func siteRows(all []console.Site, now time.Time) [][]string {
-	rows := [][]string{{"SITE", "GUEST", "NEWEST COPY", "AGE", "NOW"}}
+	rows := [][]string{{"SITE", "GUEST", "NEWEST COPY", "AGE", "STANDBY", "NOW"}}
 	for _, t := range all {
 		name := "to " + t.Name
 		if t.From != nil {
@@ -237,107 +304,8 @@ func siteRows(all []console.Site, now time.Time) [][]string {
 			if !c.Time.IsZero() {
 				newest, age = minuteText(c.Time), now.Sub(c.Time).Round(time.Second).String()
 			}
-			rows = append(rows, []string{name, c.Guest, newest, age, t.Description(c)})
+			rows = append(rows, []string{name, c.Guest, newest, age, c.Standby.Age(now), t.Description(c)})
 		}
 	}
 	return rows
-}
-
-func (p *app) siteFailoverCommand() *cobra.Command {
-	var r console.SiteTakeoverRequest
-	var wait jobWaitFlags
-	var before string
-	var yes bool
-	cmd := &cobra.Command{
-		Use: "takeover NAME --bridge THERE=HERE", Short: "Start the guests of a lost site here (site failover)",
-		Long: `A site failover restores another site's guests from their newest site copies and starts them in start order. Guests that
-an operator had stopped stay stopped, except in a failback. Run it on the host that stores the copies.
-
-The command first shows each guest's data loss and prompts you to confirm that the site is powered off. Further copies
-from that site are then rejected. Guests that already exist here are skipped, so you can run the command again to finish
-the rest.`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if before != "" {
-				if r.Before, err = time.Parse(time.RFC3339, before); err != nil {
-					return usagef("--before %s: expected a time such as 2026-12-24T18:00:00+01:00", before)
-				}
-			}
-			c, name, preview := p.client(), args[0], r
-			preview.DryRun, r.Operator = true, operator()
-			plan, err := c.TakeOverSite(cmd.Context(), name, preview)
-			if err != nil {
-				return err
-			}
-			if r.DryRun {
-				return p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showSiteFailover(w, plan) })
-			}
-			if err := writePage(cmd.ErrOrStderr(), plan, func(w io.Writer) { showSiteFailover(w, plan) }); err != nil {
-				return err
-			}
-			for _, g := range plan.Guests {
-				if g.Older { // the confirmation covers only the damage that was shown
-					r.AcceptOlder = append(r.AcceptOlder, g.Guest)
-				}
-			}
-			if slices.ContainsFunc(plan.Guests, site.Taken.Waits) { // otherwise the host rejects it, with the reason
-				if r.Confirm, err = confirm(cmd, yes, "site", name, "data written after these times is lost, and "+name+" must be powered off and stay off"); err != nil {
-					return err
-				}
-			}
-			if plan, err = c.TakeOverSite(cmd.Context(), name, r); err == nil && !wait.noWait {
-				plan.Guests, err = awaitSiteFailover(cmd.Context(), c, name, wait.wait)
-			}
-			if err != nil {
-				return err
-			}
-			plan.Warnings = nil
-			err = p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showSiteFailover(w, plan) })
-			if err == nil && slices.ContainsFunc(plan.Guests, func(g site.Taken) bool { return g.Error != "" && !g.Deleted }) {
-				err = errors.New("this command did not fail over all guests")
-			}
-			return err
-		},
-	}
-	f := cmd.Flags()
-	f.StringToStringVar(&r.Bridges, "bridge", nil, "map a guest bridge to a local bridge, e.g. lan=br0, or one VLAN, e.g. lan/20=br0/120; required for each bridge")
-	f.StringSliceVar(&r.Guests, "guest", nil, "fail over only these guests (default: all that the site has not deleted)")
-	f.StringVar(&before, "before", "", "ignore copies received since this time, e.g. 2026-12-24T18:00:00+01:00")
-	f.BoolVar(&yes, "yes", false, "confirm that the site is powered off")
-	wait.flags(cmd, &r.DryRun)
-	return p.withOutput(cmd)
-}
-
-func showSiteFailover(w io.Writer, t *console.SiteTakeover) {
-	rows := [][]string{{"GUEST", "LOST SINCE", "NOW"}}
-	for _, g := range t.Guests {
-		since := "-"
-		if !g.Time.IsZero() {
-			since = g.Time.Local().Format(time.DateTime + " MST")
-		}
-		rows = append(rows, []string{g.Guest, since, strings.Join(append([]string{g.Description()}, g.Warnings...), "; ")})
-	}
-	table(w, rows)
-	for _, warning := range t.Warnings {
-		fmt.Fprintln(w, "warning:", textfmt.Text(warning))
-	}
-}
-
-// awaitSiteFailover waits until each guest is restored or has failed.
-func awaitSiteFailover(ctx context.Context, c *console.Client, name string, limit time.Duration) ([]site.Taken, error) {
-	for end := time.Now().Add(limit); time.Now().Before(end); {
-		all, err := c.Sites(ctx)
-		i := slices.IndexFunc(all, func(t console.Site) bool { return t.Name == name })
-		if i < 0 || all[i].Takeover == nil {
-			return nil, errors.Join(errors.New("the host no longer reports the site failover. If its daemon exited, run the command again"), err)
-		}
-		if !slices.ContainsFunc(all[i].Takeover, site.Taken.Waits) {
-			return all[i].Takeover, nil
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(backupPollInterval):
-		}
-	}
-	return nil, &exitError{exitTimeout, errors.New("the site failover is still running: see `pollux site list`")}
 }

@@ -1,20 +1,23 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/cluster/site/sitesync"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
+
+const depositPath = "/api/v1/deposit/"
 
 // deposit wraps a handler for requests from another site. Site tokens are valid only for these endpoints, and user
 // tokens are not valid for them.
@@ -32,7 +35,7 @@ func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) fu
 		if !known {
 			return nil, s.guard.badSiteToken(r, throttle.Address(v.RemoteAddr()))
 		}
-		if !v.Admit("site "+t.Name, false) {
+		if !v.Admit("site "+t.Name+" at "+throttle.Address(v.RemoteAddr()), false) {
 			return nil, tooMany(time.Second, "connections of site %s", t.Name)
 		}
 		return answer(r, t)
@@ -55,15 +58,39 @@ func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {
 	if err := json.NewDecoder(r.Body).Decode(&g); err != nil && !errors.Is(err, io.EOF) { // 0.3.0 sends no body
 		return nil, console.Errorf(console.CodeInvalid, "the greeting can't be read: %v", err)
 	}
+	if v, remote := console.Origin(r.Context()).(console.Visitor); remote && g.Return != nil {
+		g.Return.Address = completeAddress(g.Return.Address, v.RemoteAddr())
+	}
 	return s.d.Guests().Sites.Heartbeat(r.Context(), t, g), nil
 }
 
-func (s *Server) offerCopy(r *http.Request, t *site.Site) (any, error) {
-	var p backupstore.Manifest
-	if err := json.NewDecoder(r.Body).Decode(&p); err != nil {
-		return nil, console.Errorf(console.CodeInvalid, "the offer can't be read: %v", err)
+// completeAddress gives an address that names no interface the IP address of a connection.
+func completeAddress(address string, from net.Addr) string {
+	host, port, err := net.SplitHostPort(address)
+	if ip := net.ParseIP(host); err != nil || host != "" && !ip.IsUnspecified() {
+		return address
 	}
-	return s.d.Guests().Sites.Offer(r.Context(), t, p), nil
+	host, _, _ = net.SplitHostPort(from.String()) // it is a TCP address
+	return net.JoinHostPort(host, port)
+}
+
+// siteCall declares a call of another site whose request is JSON.
+func siteCall[Q any](s *Server, path string, answer func(*sitesync.Sites, context.Context, *site.Site, Q) sitesync.Answer, summary string) endpoint {
+	return post[Q, sitesync.Answer](depositPath+path, s.deposit(func(r *http.Request, t *site.Site) (any, error) {
+		var q Q
+		if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
+			return nil, console.Errorf(console.CodeInvalid, "the request can't be read: %v", err)
+		}
+		return answer(s.d.Guests().Sites, r.Context(), t, q), nil
+	}), "Between sites: "+summary)
+}
+
+func (s *Server) putBlocks(r *http.Request, t *site.Site) (any, error) {
+	batch := bytes.NewBuffer(make([]byte, 0, min(max(r.ContentLength, 0), maxRequestBytes)+bytes.MinRead))
+	if _, err := batch.ReadFrom(r.Body); err != nil {
+		return nil, console.Errorf(console.CodeInvalid, "the blocks have not arrived in time: %v", err)
+	}
+	return s.d.Guests().Sites.PutBlocks(t, r.PathValue("guest"), r.PathValue("id"), batch.Bytes()), nil
 }
 
 // withBytes wraps a handler whose request body is data for an offset in an image.

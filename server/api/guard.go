@@ -37,6 +37,7 @@ type guard struct {
 	session      func(shown string) (*sessions.Session, auth.User, error)
 	requiresCode func(auth.User) bool
 	lacksCodes   func(auth.User) bool
+	isSite       func(token string) bool
 	now          func() time.Time
 	refusals     refusals
 	// permissionsReduced returns a channel that is closed when any user loses a permission.
@@ -54,6 +55,7 @@ func newGuard(who func(string) (auth.User, error), record func(string, map[strin
 		who: who, now: time.Now, refusals: newRefusals(record), inFlight: map[string]int{}, permissionsReduced: func() <-chan struct{} { return nil },
 		requiresCode: func(auth.User) bool { return false },
 		lacksCodes:   func(auth.User) bool { return false },
+		isSite:       func(string) bool { return false },
 		addresses:    throttle.New(addressPerSecond, addressBurst, maxTrackedAddresses),
 		failures:     throttle.New(failurePerSecond, failureBurst, maxTrackedAddresses),
 		users:        throttle.New(userPerSecond, userBurst, maxTrackedUsers),
@@ -82,6 +84,9 @@ func (g *guard) admit(r *http.Request, e endpoint) (_ *http.Request, done func()
 		v = c
 	default:
 		return nil, nil, console.Errorf(console.CodeUnauthorized, "the connection is not authenticated")
+	}
+	if token, shown := bearer(r); shown && strings.Contains(e.pattern, depositPath) && g.isSite(token) {
+		return r, noop, nil // its connections are limited, and fill a link with far more requests
 	}
 	from := throttle.Address(v.RemoteAddr())
 	counted := from

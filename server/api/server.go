@@ -79,10 +79,12 @@ func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
 	}
 	s.guard.session, s.guard.permissionsReduced, s.seal = d.Users().Session, d.Node().PermissionsReduced, d.Identity().Sign
 	s.guard.requiresCode, s.guard.lacksCodes = d.Users().RequiresCode, d.Users().LacksCodes
+	s.guard.isSite = func(token string) bool { _, known := d.Guests().Sites.Authenticate(token); return known }
 	s.overview = overview.New(d, log, s.pageAddresses)
 	s.latest, s.incidentLog = s.overview.Now, s.overview
 	s.journal = overview.NewTaskJournal(d.History())
 	s.overview.Start()
+	d.Guests().Sites.Attach(siteOperator{s})
 	s.serve(l, s.endpoints())
 	s.wg.Go(s.postLateSessions)
 	s.wg.Go(func() { s.auditor.flushLoop(s.ended) })

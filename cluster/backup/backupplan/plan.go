@@ -207,6 +207,9 @@ func (b *Backup) PredatesName(a *raftstate.Assignment) bool {
 	return slices.Contains(a.FormerNames(), name)
 }
 
+// Unchanged reports whether the guest has not run since its last planned backup.
+func (s *State) Unchanged() bool { return s.unchanged }
+
 // Replaced returns the document for a new plan. It keeps Since if the schedule is unchanged, so that a plan that a
 // configuration tool sets repeatedly still becomes due and overdue.
 func (s *State) Replaced(p Plan, now time.Time) Posted {

@@ -54,23 +54,29 @@ func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress
 	if err := s.Resize(number, from.Size()); err != nil {
 		return 0, err
 	}
-	stamp := from.stamp() // from before reading, so that any write meanwhile voids the cache
-	tracker := cbt.OpenIdle(from.File.Name(), stamp)
+	_, baseline := s.baseline(number)
+	if mismatches, err = from.CopyTracked(ctx, baseline, imageTarget{s, number, progress}); err == nil {
+		progress(from.Size())
+		_, err = s.Finish(number)
+	}
+	return mismatches, err
+}
+
+// CopyTracked copies what may differ from a baseline, of a stopped guest's local disk. Its results are those of
+// TakeTracked.
+func (r Raw) CopyTracked(ctx context.Context, baseline cbt.Baseline, to cbt.Target) (mismatches int64, err error) {
+	stamp := r.stamp() // from before reading, so that any write meanwhile voids the cache
+	tracker := cbt.OpenIdle(r.File.Name(), stamp)
 	defer tracker.Close(stamp)
 	_ = tracker.Enable() // without it all data is read
-	_, baseline := s.baseline(number)
-	pass := tracker.NewPass(from.Tracked(), baseline == nil || tracker.CompareDue(time.Now()))
+	pass := tracker.NewPass(r.Tracked(), baseline == nil || tracker.CompareDue(time.Now()))
 	defer pass.Close()
 	pass.Repair = tracker.RecordCorrupt
 	if err = pass.Plan(ctx, baseline); err == nil {
-		err = pass.Copy(ctx, from, imageTarget{s, number, progress})
+		err = pass.Copy(ctx, r, to)
 	}
 	if damage := tracker.Damage(); err == nil && len(damage) > 0 {
-		err = fmt.Errorf("%s is damaged (%v): start the guest, and back it up while it runs", from.File.Name(), damage[0])
-	}
-	if err == nil {
-		progress(from.Size())
-		_, err = s.Finish(number)
+		err = fmt.Errorf("%s is damaged (%v): start the guest, and back it up while it runs", r.File.Name(), damage[0])
 	}
 	return pass.Mismatches, err
 }

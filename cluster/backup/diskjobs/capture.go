@@ -33,9 +33,10 @@ type capture struct {
 	job     *process.BackupJob
 	conn    *os.File
 	set     *backupstore.Set
-	freeze  *freeze // nil if file systems are not frozen
-	track   bool    // use changed block tracking
-	reflink bool    // the set is from backupstore.BeginReflink
+	size    func(disk int) int64 // as the process has sent it
+	freeze  *freeze              // nil if file systems are not frozen
+	track   bool                 // use changed block tracking
+	reflink bool                 // the set is from backupstore.BeginReflink
 
 	began, dated raftstate.Assignment // when the copy began, and at Time
 	restorepoint.Capture
@@ -91,7 +92,7 @@ func sameDisks(a, b raftstate.Spec) bool {
 
 // start has the process stream its disks into a set, which belongs to the capture from now on. m may be nil.
 func (c *capture) start(set *backupstore.Set, dir string, m *memory) (err error) {
-	c.set, set.Near, set.Past = set, c.date, sync.OnceFunc(c.freeze.end)
+	c.set, c.size, set.Near, set.Past = set, set.Size, c.date, sync.OnceFunc(c.freeze.end)
 	scratch, _ := space.Of(c.d.deps.Config.GuestDir(c.began.Guest)) // no reserve if it is unknown
 	options := ipc.StreamOptions{Track: c.track, Reflink: c.reflink, ReserveBytes: space.Reserve(scratch.TotalBytes)}
 	if names := supervisor.Series(c.began.Guest, c.began.Spec); m != nil {
@@ -123,11 +124,7 @@ func (d *Manager) now(a raftstate.Assignment, state string) restorepoint.Capture
 
 // confirm decides whether the copy is kept, and describes it.
 func (c *capture) confirm(ctx context.Context, epoch uint64) error {
-	a, err := c.assignment(ctx)
-	if err != nil {
-		return err
-	}
-	if err := cmp.Or(stayedCurrent(c.dated, a, c.process.ProcessID), c.checkDisks(a)); err != nil {
+	if err := c.checkCurrent(ctx); err != nil {
 		return err
 	}
 	if c.Epoch = epoch; c.freeze != nil && c.freeze.held {
@@ -140,13 +137,22 @@ func (c *capture) confirm(ctx context.Context, epoch uint64) error {
 	return c.set.Describe(about)
 }
 
+// checkCurrent is called after the point in time.
+func (c *capture) checkCurrent(ctx context.Context) error {
+	a, err := c.assignment(ctx)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(stayedCurrent(c.dated, a, c.process.ProcessID), c.checkDisks(a))
+}
+
 // checkDisks checks that the set has the guest's disks at their full size.
 func (c *capture) checkDisks(a raftstate.Assignment) error {
 	if !sameDisks(c.began.Spec, a.Spec) {
 		return errDisksChanged
 	}
 	for i, disk := range a.Spec.AllDisks() {
-		if size := uint64(c.set.Size(i)); size != 0 && size < disk.SizeBytes { // the process had not grown it yet
+		if size := uint64(c.size(i)); size != 0 && size < disk.SizeBytes { // the process had not grown it yet
 			return errDisksChanged
 		}
 	}

@@ -38,6 +38,9 @@ func (o Request) Check() error {
 	if o.From.Snapshot != "" {
 		errs = append(errs, names.Snapshot(o.From.Snapshot))
 	}
+	if o.From.Standby != "" {
+		errs = append(errs, names.Site(o.From.Standby))
+	}
 	if o.Kind == hostinfo.JobSnapshot {
 		errs = append(errs, names.Snapshot(o.Snapshot))
 	}

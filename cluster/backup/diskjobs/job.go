@@ -29,6 +29,7 @@ const (
 type job struct {
 	Request
 	stop context.CancelCauseFunc
+	over context.Context  // ends when the job's work has returned
 	task *operations.Task // nil for a backup, which is part of its caller's task
 
 	mu     sync.Mutex
@@ -105,8 +106,11 @@ func (d *Manager) begin(request context.Context, o Request, work func(context.Co
 	if o.Kind != hostinfo.JobBackup {
 		j.task = d.deps.Log.Start(request, tasks.Disks.Task(o.Kind, o.Guest, ""))
 	}
-	if !d.deps.Tasks.Go(func() { defer stop(nil); d.end(j, work(ctx, j)) }) {
+	var returned context.CancelFunc
+	j.over, returned = context.WithCancel(context.Background())
+	if !d.deps.Tasks.Go(func() { defer stop(nil); defer returned(); d.end(j, work(ctx, j)) }) {
 		stop(nil)
+		returned()
 		return errdefs.ErrStopping
 	}
 	d.jobs[o.Guest] = j

@@ -36,6 +36,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/site/standby"
 	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 	"github.com/pollux-ha/pollux/storage/space"
@@ -52,12 +53,14 @@ const (
 	Import         = "scan-backups" // add the backups in a directory to the restore points
 )
 
-// Origin identifies the source disks. Without Directory and Snapshot, they are the guest's current disks.
+// Origin identifies the source disks. Without Directory, Snapshot and Standby, they are the guest's current disks.
 type Origin struct {
 	Guest     string `json:"guest"`
 	Directory string `json:"directory,omitempty"`
 	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0 for the newest
 	Snapshot  string `json:"snapshot,omitempty"`
+	// Standby names the site whose standby disks these are.
+	Standby string `json:"standby,omitempty"`
 	// FormerName is the name that the backup's files bear, if it is not Guest.
 	FormerName string `json:"former_name,omitempty"`
 	// Point is the ID that the backup or snapshot must have: another one may have taken its place.
@@ -101,6 +104,8 @@ type Request struct {
 	Storage   string   `json:"storage,omitempty"`
 	Disk      int      `json:"disk,omitempty"`
 	MoveHosts []string `json:"move_hosts,omitempty"`
+	// StorageMap renames the storage of a new guest's disks (site.Mapping).
+	StorageMap map[string]string `json:"storage_map,omitempty"`
 	// Needs is the space that the job claims. UsesReserve exempts a restore that frees space from the budget.
 	Needs       space.Needs `json:"needs,omitempty"`
 	UsesReserve bool        `json:"uses_reserve,omitempty"`
@@ -155,6 +160,7 @@ type Deps struct {
 	Agents      *guestagent.Agents
 	Storage     *diskusage.Watch
 	Catalog     *catalog.Catalog
+	Standbys    *standby.Store
 	Peers       *peers.Client
 	Records     *eventqueue.Recorder
 	Log         *operations.Log

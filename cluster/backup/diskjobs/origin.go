@@ -35,6 +35,7 @@ type openedDisks struct {
 	encrypted bool
 	close     func()
 	guest     raftstate.Assignment // set if these are a guest's current disks
+	standby   *standbyDisks        // set if they are a standby's
 	// path is the directory of a backup or snapshot. recordDamage records there the damage that reads have found.
 	path         string
 	recordDamage func() bool
@@ -109,7 +110,7 @@ func (d *Manager) inspect(ctx context.Context, request Request) (Found, error) {
 		}
 		for name, disk := range o.disks {
 			var n int64
-			if !f.Reflink || !disks.Shareable(name) {
+			if (!f.Reflink || !disks.Shareable(name)) && !o.standby.isOn(name, f.Storage[name]) {
 				n, err = backupstore.DataBytes(count, disk)
 			}
 			if err != nil && count.Err() == nil {
@@ -147,6 +148,8 @@ func (d *Manager) open(from Origin) (*openedDisks, error) {
 
 func (d *Manager) openByName(from Origin) (*openedDisks, error) {
 	switch {
+	case from.Standby != "":
+		return d.describeStandby(from)
 	case from.Directory != "":
 		dir, err := backupstore.Retry(func() (fsproxy.Target, error) {
 			return d.deps.Config.OpenTarget(d.deps.Tasks.Context(), from.Directory)
@@ -328,6 +331,9 @@ func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *ope
 
 // openSource opens the disks of a job's origin as of one point in time.
 func (d *Manager) openSource(ctx context.Context, j *job) (*openedDisks, error) {
+	if j.From.Standby != "" {
+		return d.takeStandby(ctx, j)
+	}
 	if j.From.Directory != "" || j.From.Snapshot != "" {
 		return d.open(j.From)
 	}

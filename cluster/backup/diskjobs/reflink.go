@@ -24,6 +24,9 @@ const reflinkLevel = 4
 
 // checkReflink returns why a snapshot, clone or restore of these disks has to be a full copy.
 func (d *Manager) checkReflink(o *openedDisks) error {
+	if o.standby != nil {
+		return errors.New("the source is a standby")
+	}
 	for _, name := range slices.Sorted(maps.Keys(o.disks)) {
 		raw, isRaw := o.disks[name].(backupstore.Raw)
 		if !isRaw {

@@ -120,7 +120,7 @@ func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *d
 	}
 	defer from.close()
 	defer d.deps.Catalog.Use(from.path)()
-	if _, err := from.CheckFit(s); err != nil && j.From.Directory == "" && j.From.Snapshot == "" {
+	if _, err := from.CheckFit(s); err != nil && j.From.Directory == "" && j.From.Snapshot == "" && j.From.Standby == "" {
 		return errDisksChanged // since the clone was planned
 	} else if err != nil {
 		return err
@@ -145,6 +145,10 @@ func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *d
 	}
 	j.enter(hostinfo.WriteDisks, "writes the disks")
 	err = from.each(j, s, func(i int, disk backupstore.Source, progress func(int64)) error {
+		if whole, fits := from.standby.fit(from.sourceName(s, i), s.AllDisks()[i]); fits {
+			staged.Adopt(s, i, from.standby.Guest, whole)
+			return nil
+		}
 		return staged.Write(ctx, s, i, disk, progress)
 	})
 	d.reportDamage(ctx, j.From.Guest, from)

@@ -86,6 +86,8 @@ func (d *Manager) route(from *openedDisks, o Request) {
 	for i := range s.Disks {
 		if disk := &s.Disks[i]; o.Storage != "" {
 			disk.SetStorage(o.Storage)
+		} else if to, mapped := o.StorageMap[disk.StorageName()]; mapped {
+			disk.SetStorage(to)
 		} else if disk.OnNamedStorage() && d.deps.Config.Storage[disk.Storage] == "" {
 			from.Warnings = append(from.Warnings, fmt.Sprintf("%s has no storage %s, so disk %d goes to its default storage", d.deps.Config.Name, textfmt.Shell(disk.Storage), i))
 			disk.Storage = ""

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/settings"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/site/standby"
 	"github.com/pollux-ha/pollux/internal/cpuyield"
 	"github.com/pollux-ha/pollux/storage/blockdev"
 	"github.com/pollux-ha/pollux/storage/cbt"
@@ -50,6 +51,8 @@ type Staged struct {
 	Command raftstate.Command `json:"command"`
 	// Files are the disks' file names, both here and in the guest's directory.
 	Files []string `json:"files"`
+	// Standby has, by file, the disks of a standby that Install moves here first.
+	Standby map[string]string `json:"standby,omitempty"`
 	// Hosts are the guest's hosts after the restore, or nil if they don't change.
 	Hosts []string `json:"hosts,omitempty"`
 	// Settings are for the guest that Command creates.
@@ -120,6 +123,39 @@ func (s *Staged) Write(ctx context.Context, spec raftstate.Spec, i int, from bac
 	}
 	if raw, _ := from.(backupstore.Raw); raw.Local() != nil {
 		cbt.Clone(raw.Local(), path)
+	}
+	return nil
+}
+
+// Adopt stages disk i of spec.AllDisks without copying it. It stays the standby's until the restore is committed.
+func (s *Staged) Adopt(spec raftstate.Spec, i int, from *standby.Guest, d standby.Disk) {
+	name := filepath.Base(Path(s.dir, spec, i))
+	if s.Files = append(s.Files, name); s.Standby == nil {
+		s.Standby = map[string]string{}
+	}
+	s.Standby[name] = from.DiskPath(d.Name)
+	cbt.Fill(s.Standby[name], standby.Checksums(from.Dir(), d))
+}
+
+// collect moves the disks of a standby to the staging directory.
+func (s *Staged) collect(ctx context.Context, progress func(done, all int64)) error {
+	if s.Standby == nil {
+		return nil
+	}
+	for name, path := range s.Standby {
+		if err := standby.Invalidate(filepath.Dir(path)); err != nil {
+			return err
+		}
+		if err := replace(ctx, path, filepath.Join(s.dir, name), progress); err != nil {
+			return fmt.Errorf("take %s from its standby: %w", name, err)
+		}
+		_ = os.Rename(path+cbt.Suffix, filepath.Join(s.dir, name+cbt.Suffix)) // otherwise the first backup reads all data
+	}
+	collected := s.Standby
+	s.Standby = nil
+	if err := s.Seal(); err != nil {
+		s.Standby = collected
+		return err
 	}
 	return nil
 }
@@ -221,7 +257,7 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.As
 		}
 	}
 	dir := cfg.GuestDir(a.Guest)
-	if err := makeDir(cfg, a, dir); err != nil {
+	if err := cmp.Or(s.collect(ctx, progress), makeDir(cfg, a, dir)); err != nil {
 		return err
 	}
 	if err := s.mark(dir, "inconsistent"); err != nil {
@@ -241,7 +277,7 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.As
 		if err := replace(ctx, filepath.Join(s.dir, name), filepath.Join(dir, name), progress); err != nil {
 			return fmt.Errorf("move the restored %s into place: %w", name, err)
 		}
-		_ = os.Rename(filepath.Join(s.dir, name+cbt.Suffix), filepath.Join(dir, name+cbt.Suffix)) // only a clone has checksums
+		_ = os.Rename(filepath.Join(s.dir, name+cbt.Suffix), filepath.Join(dir, name+cbt.Suffix)) // only a clone or a standby has checksums
 		if err := volume.Restamp(filepath.Join(dir, name)); err != nil {
 			return err
 		}

@@ -28,6 +28,25 @@ func NewVolume(cfg *config.Config, path string, d raftstate.DiskSpec, v volume.V
 	return volume.Create(path, v)
 }
 
+// EnsureFile makes path an empty file on a storage, for a guest's disk with that Name, unless it is there already.
+func EnsureFile(cfg *config.Config, path, guest, name, storage string) error {
+	root, err := cfg.StorageDir(storage)
+	if err != nil {
+		return err
+	}
+	v, owns := volume.Of(path)
+	if _, missing := os.Stat(path); missing == nil && owns == (storage != "") && (!owns || v.Root == root) {
+		return nil
+	}
+	if err := volume.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if storage != "" {
+		return NewVolume(cfg, path, raftstate.DiskSpec{Storage: storage}, guestVolume(guest, name+".raw"))
+	}
+	return os.WriteFile(path, nil, 0o600)
+}
+
 func guestVolume(guest, path string) volume.Volume {
 	return volume.Volume{Area: volume.Guests, Folder: guest, Name: filepath.Base(path)}
 }

@@ -1,20 +1,60 @@
 package sitesync
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // contact is what this host has learned from a site that it sends to, since the daemon started. Sites.mu guards it.
 type contact struct {
 	since     time.Time // Site.Since, which distinguishes sites of the same name
 	began     time.Time
-	reply     site.Reply
+	asked     bool            // a heartbeat has been answered or has failed
+	claim     *site.Claim     // of the last heartbeat; nil if that has failed
 	unchecked map[string]bool // guests that booted without a reply, until that is in their records
+
+	report      site.Report       // the last one
+	unreachable string            // why the last heartbeat has failed
+	errors      map[string]string // of this host's standby updates, by guest
+}
+
+// heard records the outcome of a heartbeat.
+func (c *contact) heard(a Answer, err error) {
+	if c.asked = true; err != nil {
+		c.claim, c.unreachable = nil, textfmt.Short(err.Error(), maxErrorLength)
+		return
+	}
+	for guest, state := range a.Report.Standby {
+		// The report may predate this host's last update.
+		if own := c.report.Standby[guest]; state.ID != "" && own.Cluster == state.Cluster && own.Time.After(state.Time) && time.Since(own.Time) < site.MinRPO {
+			a.Report.Standby[guest] = own
+		}
+	}
+	c.claim, c.unreachable, c.report = &a.Claim, "", a.Report
+}
+
+// committed records this host's update of a standby.
+func (c *contact) committed(guest string, state site.Standby) {
+	if delete(c.errors, guest); c.report.Standby != nil {
+		c.report.Standby[guest] = state
+	}
+}
+
+// reply returns what the last heartbeat says about a guest.
+func (c *contact) reply(guest string, r site.Record) site.Reply {
+	switch {
+	case c.claim == nil:
+		return site.NoReply
+	case c.claim.Covers(guest, r):
+		return site.HasTakenOver
+	}
+	return site.StandingBy
 }
 
 // withContact calls do with Sites.mu held.
@@ -22,14 +62,14 @@ func (s *Sites) withContact(t *site.Site, do func(*contact)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.contacts[t.Name]; c == nil || !c.since.Equal(t.Since) {
-		s.contacts[t.Name] = &contact{since: t.Since, began: time.Now(), unchecked: map[string]bool{}}
+		s.contacts[t.Name] = &contact{since: t.Since, began: time.Now(), unchecked: map[string]bool{}, errors: map[string]string{}}
 	}
 	do(s.contacts[t.Name])
 }
 
 // covers reports whether a site could take over a guest: the guest is sent there, or was sent there earlier.
 func (s *Sites) covers(t *site.Site, a *raftstate.Assignment) bool {
-	return t.To != nil && (slices.Contains(t.To.Guests, a.Guest) || len(t.To.Guests) == 0 && s.deps.Backups.State(a).Plan != nil ||
+	return t.To != nil && (s.sends(t, a) ||
 		slices.ContainsFunc(append(a.FormerNames(), a.Guest), func(name string) bool { return s.record(t, name).Created == a.Created }))
 }
 
@@ -43,7 +83,13 @@ func (s *Sites) BootHold(a raftstate.Assignment) string {
 		}
 		var boot site.Boot
 		r := s.record(&t, a.Guest)
-		s.withContact(&t, func(c *contact) { boot = site.DecideBoot(r, c.reply, time.Since(c.began)) })
+		s.withContact(&t, func(c *contact) { boot = site.DecideBoot(r, c.reply(a.Guest, r), time.Since(c.began)) })
+		if t.Paused && !r.TakenOver { // nothing is sent
+			continue
+		}
+		if s.move(&t).BlocksBoots() && !a.Runs() {
+			return moveReason(t.Name)
+		}
 		if why := boot.Reason(t.Name); why != "" {
 			return why
 		}
@@ -63,8 +109,15 @@ func (s *Sites) Blocked(a raftstate.Assignment) string {
 		if s.covers(&t, &a) && s.record(&t, a.Guest).TakenOver {
 			return site.BootBlocked.Reason(t.Name)
 		}
+		if s.covers(&t, &a) && s.move(&t).BlocksBoots() {
+			return moveReason(t.Name)
+		}
 	}
 	return ""
+}
+
+func moveReason(name string) string {
+	return fmt.Sprintf("the guest is moving to the site %s: to run it here, run `pollux site move %s --cancel`", name, name)
 }
 
 // CheckRename refuses to rename a guest that a site has taken over, because the record of that is kept by name. sent is

@@ -12,8 +12,8 @@ import (
 // Their clients' writes would be lost. The record stays Unchecked until that has succeeded, so any host retries it, and
 // an operator can connect a guest afterwards.
 func (h *heartbeat) disconnectUnchecked(ctx context.Context) error {
-	var reply site.Reply
-	if h.withContact(h.to, func(c *contact) { reply = c.reply }); reply != site.HasTakenOver {
+	var claim *site.Claim
+	if h.withContact(h.to, func(c *contact) { claim = c.claim }); claim == nil || !claim.TakenOver && len(claim.Holds) == 0 {
 		return nil
 	}
 	var errs []error

@@ -12,7 +12,7 @@ import (
 
 // sendsBack reports whether this cluster began to send to a site while it stood in for a failed one.
 func (s *Sites) sendsBack(t *site.Site) bool {
-	return slices.ContainsFunc(s.all(), func(o site.Site) bool { return !o.TakenOver.IsZero() && o.TakenOver.Before(t.Since) })
+	return t.Retains() && slices.ContainsFunc(s.all(), func(o site.Site) bool { return !o.TakenOver.IsZero() && o.TakenOver.Before(t.Since) })
 }
 
 // noteRunning records the guests that run while they are sent back. A failback starts them again.
@@ -34,7 +34,7 @@ func (s *Sites) intents(t *site.Site) map[string]site.Intent {
 	for _, guest := range slices.Concat(s.guests(t), s.recorded(t)) {
 		switch a, exists := s.sentAs(t, guest); {
 		case !exists:
-		case !a.StoppedByOperator():
+		case !a.StoppedByOperator() || s.record(t, guest).Restart:
 			all[guest] = site.Running
 		case s.record(t, guest).Ran && s.sendsBack(t):
 			all[guest] = site.Returning

@@ -14,7 +14,7 @@ import (
 // Locations returns the directories in which this host stores copies. The catalog lists and verifies them.
 func (s *Sites) Locations() (all []catalog.Location) {
 	for _, t := range s.all() {
-		if t.From == nil || t.From.Host != s.deps.Config.Name {
+		if !s.receivesHere(&t) || !t.Retains() {
 			continue
 		}
 		for _, guest := range s.recorded(&t) {

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/placement/admission"
 	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/cluster/site/standby"
 	"github.com/pollux-ha/pollux/internal/names"
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 	"github.com/pollux-ha/pollux/internal/textfmt"
@@ -53,15 +54,34 @@ type Answer struct {
 	Versions map[string]string    `json:"versions,omitempty"`
 	Points   []restorepoint.Point `json:"points,omitempty"`
 	// Refused is the reason for a refusal. If Damaged is set, sending that backup again is pointless.
-	Refused   string `json:"refused,omitempty"`
-	Damaged   bool   `json:"damaged,omitempty"`
-	TakenOver bool   `json:"taken_over,omitempty"`
+	Refused string `json:"refused,omitempty"`
+	Damaged bool   `json:"damaged,omitempty"`
+	site.Claim
+	Report site.Report `json:"report,omitzero"`
+	// Begun answers a BeginRequest, Sums a SumsRequest, and Standby a CommitRequest.
+	Begun   standby.Begun `json:"begun,omitzero"`
+	Sums    [][]byte      `json:"sums,omitempty"`
+	Standby site.Standby  `json:"standby,omitzero"`
+	// Waiting is what must be finished before a move can begin.
+	Waiting string `json:"waiting,omitempty"`
 }
 
 // receiver is this host's state for the copies from one site. sem guards the site's files and the fields below it.
 type receiver struct {
 	lastContact time.Time              // when the site last authenticated; guarded by Sites.mu
 	intents     map[string]site.Intent // from its last heartbeat; guarded by Sites.mu
+	confirmed   map[string]time.Time   // site.Report.Confirmed; guarded by Sites.mu
+	standbys    map[string]*standbyState
+
+	standbyBytes atomic.Int64
+	loaded       atomic.Bool // standbys has what an earlier daemon has left
+	recheck      atomic.Bool // whether the guests could start
+	finishing    sync.Map    // names of the guests in finishArrival
+
+	moving sync.Mutex // held while a MoveRequest is answered, and guards the IDs
+	// refusedMove must never be accepted. doubtfulMove must never be refused, because its acceptance may be committed.
+	refusedMove, doubtfulMove string
+
 	// inspections has, by guest, a channel that is closed when its transfer has been inspected. An inspection does not
 	// hold sem.
 	inspections sync.Map
@@ -86,7 +106,10 @@ func (s *Sites) receiver(name string) *receiver {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.receivers[name] == nil {
-		s.receivers[name] = &receiver{sem: make(chan struct{}, 1), expected: map[string]*incoming{}, failed: map[string]error{}}
+		s.receivers[name] = &receiver{
+			sem: make(chan struct{}, 1), expected: map[string]*incoming{}, failed: map[string]error{},
+			confirmed: map[string]time.Time{}, standbys: map[string]*standbyState{},
+		}
 	}
 	return s.receivers[name]
 }
@@ -199,11 +222,11 @@ func Greet(t *site.Site) Answer {
 	if t.TakenOver.IsZero() {
 		return Answer{}
 	}
-	why := "it took over this site's guests at " + t.TakenOver.Format(time.DateTime+" UTC") + ", and accepts no more copies"
-	if t.Secret == "" {
-		why += "; the token was revoked or replaced"
+	a := Answer{Claim: site.Claim{TakenOver: true, TakenOverAt: t.TakenOver}}
+	if a.Refused = a.Reason(); t.Secret == "" {
+		a.Refused += "; the token was revoked or replaced"
 	}
-	return Answer{TakenOver: true, Refused: why}
+	return a
 }
 
 // Offer responds with how much of a backup has been received. Once all of it has, it is inspected, and the response to
@@ -211,6 +234,9 @@ func Greet(t *site.Site) Answer {
 func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Manifest) Answer {
 	if a := Greet(t); a.Refused != "" {
 		return a
+	}
+	if !t.Retains() {
+		return refused(errors.New("a return link carries only standby disks"))
 	}
 	if err := p.Check(); err != nil {
 		return refused(err)
@@ -494,7 +520,7 @@ func (s *Sites) sweep(ctx context.Context, t *site.Site) {
 			err = cmp.Or(err, s.publish(ctx, t, guest))
 		}
 		for _, guest := range s.recorded(t) {
-			if !slices.Contains(guests, guest) {
+			if r := s.record(t, guest); !slices.Contains(guests, guest) && !r.HasStandby && r.Taken.IsZero() && r.Arriving == nil {
 				err = cmp.Or(err, s.forget(ctx, t, guest))
 			}
 		}

@@ -35,7 +35,7 @@ func (s *Sites) Retention(name string) site.From {
 
 // saveRetention is called before a site is removed.
 func (s *Sites) saveRetention(ctx context.Context, t *site.Site) error {
-	if t.From == nil {
+	if t.From == nil || !t.Retains() {
 		return nil
 	}
 	return s.deps.Node.Post(ctx, s.deps.Node.Document(site.RetentionKind, t.Name), t.From, "")

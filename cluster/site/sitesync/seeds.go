@@ -3,40 +3,45 @@ package sitesync
 import (
 	"cmp"
 	"io"
-	"os"
 	"path/filepath"
 
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/cluster/site/standby"
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// seed opens a local disk that may have much in common with an incoming one. Only clusters that match the sender's
+// A seed is a local disk that may have much in common with an incoming one. Only clusters that match the sender's
 // checksums are used, so it does not matter what was written to it since the sites diverged. It is open for one request
 // only, because it may be deleted at any time.
-type seed func() (seedDisk, error)
+type seed = standby.Seed
 
-type seedDisk interface {
-	io.ReaderAt
-	io.Closer
-}
-
-// seeds finds the seeds for a backup, by the checksums of its images. Only the first backup of a series has any, since
-// later ones hold only new data.
+// seeds finds the seeds for a backup, by the checksums of its images. Later backups of a series hold only new data, which
+// only a standby can have.
 func (s *Sites) seeds(t *site.Site, p backupstore.Manifest) map[string][]seed {
-	if p.Number != 1 {
-		return nil
-	}
 	byDisk := map[string][]seed{}
-	for _, dir := range []string{filepath.Join(directory(t), p.Guest), t.From.ReuseBackups} {
-		for disk, open := range s.backupSeeds(dir, p.Guest) {
+	addFile := func(disk, path string) {
+		if open := standby.FileSeed(path); open != nil {
 			byDisk[disk] = append(byDisk[disk], open)
 		}
 	}
-	if t.From.ReuseDisks {
+	if g, err := s.deps.Standbys.Guest(t.Name, p.Guest); err == nil {
+		point, _ := g.Point()
+		for _, d := range point.Disks {
+			addFile(d.Name, g.DiskPath(d.Name))
+		}
+	}
+	if p.Number == 1 {
+		for _, dir := range []string{filepath.Join(directory(t), p.Guest), t.From.ReuseBackups} {
+			for disk, open := range s.backupSeeds(dir, p.Guest) {
+				byDisk[disk] = append(byDisk[disk], open)
+			}
+		}
+	}
+	if p.Number == 1 && t.From.ReuseDisks {
 		for disk, path := range disks.Deleted(s.deps.Config, p.Guest) {
-			byDisk[disk] = append(byDisk[disk], func() (seedDisk, error) { return os.Open(path) })
+			addFile(disk, path)
 		}
 	}
 	all := map[string][]seed{}
@@ -60,13 +65,17 @@ func (s *Sites) backupSeeds(path, guest string) map[string]seed {
 	defer dir.Close()
 	all := map[string]seed{}
 	for disk, image := range backupstore.Newest(dir, guest, s.deps.Keyring.Keys()) {
-		all[disk] = func() (seedDisk, error) {
+		all[disk] = func() (backupstore.Source, func() error, error) {
 			dir, err := s.openTarget(path)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			defer dir.Close()
-			return backupstore.OpenIn(dir, image, s.deps.Keyring.Keys())
+			chain, err := backupstore.OpenIn(dir, image, s.deps.Keyring.Keys())
+			if err != nil {
+				return nil, nil, err
+			}
+			return chain, chain.Close, nil
 		}
 	}
 	return all
@@ -91,8 +100,8 @@ func (s *Sites) checkDirectory(path string, locks bool) error {
 func applyDelta(r backupstore.Delta, at int64, seeds []seed) (data []byte, lacks []bool) {
 	var all []io.ReaderAt
 	for _, open := range seeds {
-		if disk, err := open(); err == nil {
-			defer disk.Close()
+		if disk, release, err := open(); err == nil {
+			defer func() { _ = release() }() // it was only read
 			all = append(all, disk)
 		}
 	}

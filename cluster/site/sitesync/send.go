@@ -1,28 +1,20 @@
 package sitesync
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
-	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/operations/tasks"
-	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/internal/throttle"
@@ -30,20 +22,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-const (
-	// MaxChunkBytes is the maximum payload of one request.
-	MaxChunkBytes = 1 << 20
-	// chunksPerSecond is the number of requests per second under a rate limit, so that other traffic gets its share of
-	// the link.
-	chunksPerSecond = 8
-	// requestGap keeps a sender below the API's rate limit per address.
-	requestGap       = 25 * time.Millisecond
-	requestTimeout   = 2 * time.Minute
-	maxResponseBytes = 4 << 20
-	// After a failure a guest waits for minBackoff, then twice as long each time, up to maxBackoff.
-	minBackoff, maxBackoff = time.Second, time.Minute
-	progressInterval       = 10 * time.Second
-)
+const progressInterval = 10 * time.Second
 
 var (
 	errGone    = errors.New("it can't be read")
@@ -51,114 +30,21 @@ var (
 	errNotMine = errors.New("this host is no longer responsible for sending it")
 )
 
-// refusedError is an Answer that refuses a request.
-type refusedError struct{ Answer }
-
-func (e refusedError) Error() string { return "the other site refuses: " + e.Refused }
-
-// client is this host's connection to a site. Each guest's transfer has a goroutine, and they take turns request by
-// request.
-type client struct {
-	*Sites
-	to      *site.Site
-	http    *http.Client
-	active  sync.Map    // names of the guests that have a goroutine
-	changed atomic.Bool // a transfer has ended since the last heartbeat
-
-	sem         chan struct{} // held during a request, and guards nextRequest
-	nextRequest time.Time     // when the next request may be sent
-}
-
-type backoff struct {
-	until time.Time
-	pause time.Duration
-}
-
-// longer returns the backoff after one more failure.
-func (w backoff) longer() backoff {
-	pause := min(max(2*w.pause, minBackoff), maxBackoff)
-	return backoff{time.Now().Add(pause), pause}
-}
-
-func newClient(s *Sites, t *site.Site) *client {
-	c, _ := parseCredential(t.Secret) // with an invalid token, no server passes verification
-	return &client{Sites: s, to: t, sem: make(chan struct{}, 1), http: &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: pki.APIClientConfig(c.cluster, c.host), TLSHandshakeTimeout: callTimeout, IdleConnTimeout: callTimeout},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Timeout:       requestTimeout,
-	}}
-}
-
-// ask sends one request, when the rate allows it.
-func (l *client) ask(ctx context.Context, path string, body []byte) (a Answer, err error) {
-	select {
-	case l.sem <- struct{}{}:
-		defer func() { <-l.sem }()
-	case <-ctx.Done():
-		return a, ctx.Err()
-	}
-	if !throttle.Sleep(ctx, time.Until(l.nextRequest)) {
-		return a, ctx.Err()
-	}
-	gap := requestGap
-	if rate := l.rate(); rate > 0 {
-		gap = max(gap, time.Duration(len(body))*time.Second/time.Duration(rate))
-	}
-	l.nextRequest = time.Now().Add(gap)
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+l.to.To.Address+"/api/v1/deposit/"+path, bytes.NewReader(body))
-	if err != nil {
-		return a, err
-	}
-	r.Header.Set("Authorization", "Bearer "+l.to.Secret)
-	answer, err := l.http.Do(r)
-	if u := (*url.Error)(nil); errors.As(err, &u) {
-		err = u.Err
-	}
-	if err != nil {
-		return a, fmt.Errorf("%s can't reach the other site at %s: %w", l.deps.Config.Name, l.to.To.Address, err)
-	}
-	defer answer.Body.Close()
-	var decoded struct {
-		Answer
-		Message string `json:"message"` // set in an API error
-	}
-	text, err := io.ReadAll(io.LimitReader(answer.Body, maxResponseBytes))
-	switch err = cmp.Or(err, json.Unmarshal(text, &decoded)); {
-	case answer.StatusCode != http.StatusOK:
-		return a, refusedError{Answer{Refused: cmp.Or(decoded.Message, answer.Status)}}
-	case err != nil:
-		return a, fmt.Errorf("read the response of the other site: %w", err)
-	case decoded.Refused != "":
-		return a, refusedError{decoded.Answer}
-	}
-	return decoded.Answer, nil
-}
-
-// rate returns this host's share of the site's rate limit, or 0 if there is none.
-func (l *client) rate() int64 {
-	if l.to.To.RateBytes == 0 {
-		return 0
-	}
-	hosts := map[string]bool{l.deps.Config.Name: true}
-	for _, guest := range l.recorded(l.to) {
-		if b := l.record(l.to, guest).Sending; b != nil {
-			hosts[cmp.Or(l.sender(guest, b), l.deps.Config.Name)] = true
-		}
-	}
-	return l.to.To.RateBytes / int64(len(hosts))
-}
-
 // sender returns the host that sends a guest's backup, or "".
 func (l *client) sender(guest string, b *backupplan.Backup) string {
 	a, exists := l.deps.Node.Guest(guest)
 	if !exists {
 		return ""
 	}
-	return site.Sender(b, a.Spec.Hosts, func(host string) bool { return host == l.deps.Config.Name || l.deps.Gossip.State(host) == gossip.Alive })
+	return site.Sender(b, a.Spec.Hosts, l.alive)
 }
 
 // startTransfers starts a transfer for each guest that needs one.
 func (l *client) startTransfers(ctx context.Context) {
+	l.countSenders()
+	if l.startUpdates(ctx); !l.to.Retains() {
+		return
+	}
 	for _, guest := range l.guests(l.to) {
 		if l.pending(guest) == nil {
 			continue
@@ -182,6 +68,9 @@ func (l *client) pending(guest string) *backupplan.Backup {
 	}
 	r := l.record(l.to, guest)
 	last := l.deps.Backups.State(&a).Planned
+	if r.TakenOver && r.IsKept(&a) { // it has moved there
+		return nil
+	}
 	if last != nil && last.PredatesName(&a) {
 		last = nil
 	}
@@ -193,11 +82,12 @@ func (l *client) pending(guest string) *backupplan.Backup {
 
 // transfer sends a guest's pending backup, and retries with backoff.
 func (l *client) transfer(ctx context.Context, task *operations.Task, guest string) (err error) {
-	for retry := (backoff{}); throttle.Sleep(ctx, retry.pause); retry = retry.longer() {
+	for retry := (backoff{}); throttle.Sleep(ctx, retry.pause); retry = retry.longer(maxBackoff) {
 		b := l.pending(guest)
 		if b == nil || !slices.Contains(l.guests(l.to), guest) {
 			return cmp.Or(err, errNotMine)
 		}
+		l.awaitStandby(ctx, guest, b)
 		err = l.send(ctx, task, guest, b)
 		if err == nil || ctx.Err() != nil || errors.Is(err, errNotMine) {
 			return err
@@ -215,10 +105,10 @@ func (l *client) fail(ctx context.Context, guest string, b *backupplan.Backup, w
 	damaged := refusal.Damaged || errors.Is(why, backupstore.ErrDamaged) // decryption finds it before the receiver can
 	err := l.update(ctx, l.to, guest, func(r *site.Record) {
 		text := textfmt.Short(why.Error(), maxErrorLength)
-		if r.Error == "" || refusal.TakenOver && !r.TakenOver {
+		if r.Error == "" || refusal.Covers(guest, *r) && !r.TakenOver {
 			l.note(l.to, guest, "failed", map[string]any{"error": text})
 		}
-		r.Error, r.TakenOver = text, r.TakenOver || refusal.TakenOver
+		r.Error, r.TakenOver = text, r.TakenOver || refusal.Covers(guest, *r)
 		if damaged {
 			r.Done, r.Base = b.At, nil
 		}
@@ -360,7 +250,9 @@ func (l *client) arrived(ctx context.Context, b *backupplan.Backup, number int, 
 	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
 	a, _ := l.deps.Node.Guest(guest)
 	return l.update(ctx, l.to, guest, func(r *site.Record) {
-		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Base: base, Time: newest, Sending: b, Ran: r.Ran}); number == b.Number {
+		r.Created, r.Series, r.Base, r.Time, r.Sending = a.Created, p.Series, base, newest, b
+		r.Error, r.Bytes, r.OfBytes, r.Done, r.Listed, r.Renewed = "", 0, 0, time.Time{}, "", time.Time{}
+		if number == b.Number {
 			r.Sending, r.Done = nil, b.At
 		}
 	})
@@ -397,7 +289,7 @@ func (l *client) upload(ctx context.Context, task *operations.Task, from images,
 			task.Progress(done, all, fmt.Sprintf("sending backup %d of %s", p.Number, p.Guest))
 			if time.Since(lastReport) > progressInterval {
 				// Without a quorum the progress is not published, but the transfer continues.
-				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error, r.TakenOver = b, done, all, "", false })
+				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error = b, done, all, "" })
 				lastReport = time.Now()
 			}
 		}

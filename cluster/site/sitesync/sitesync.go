@@ -1,10 +1,12 @@
 // Package sitesync sends planned backups to another cluster (send.go), receives such copies (receive.go), reusing local
 // data where possible (seeds.go), and restores guests from them (failover.go). A heartbeat (heartbeat.go) keeps a site
 // whose guests have failed over from booting them (boot.go). Both sites list the copies as restore points (points.go),
-// and the receiver deletes old ones (retention.go). Package site makes the decisions.
+// and the receiver deletes old ones (retention.go). Standby disks are updated from the running guests (standby*.go) and
+// checked (tend.go). A planned move (move.go, movein.go) and the way back (returnlink.go) build on them. Package site makes
+// the decisions.
 //
-// Invariants: A sender reads only complete backups, and nothing waits for it. A receiver trusts nothing that it is
-// sent, and offers no request that reads, replaces or deletes a copy. A copy counts only after all of it has been
+// Invariants: No guest waits for a sender. A receiver trusts nothing that it is sent, and offers no request
+// that reads data, or replaces or deletes a retained copy. A copy counts only after all of it has been
 // verified against its checksums.
 package sitesync
 
@@ -12,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -31,8 +34,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/cluster/site/standby"
 	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 	"github.com/pollux-ha/pollux/internal/textfmt"
@@ -61,6 +67,37 @@ type Deps struct {
 	Operators *operations.Log
 	Records   *eventqueue.Recorder
 	Events    *audit.Log // for events that must be logged before the action
+	Cluster   string     // its ID
+	Standbys  *standby.Store
+	Peers     *peers.Client
+}
+
+// Operator does what an administrator could, with the same checks. operator is who is recorded as doing it.
+type Operator interface {
+	// PlanFailover completes the steps, and sorts them into start order.
+	PlanFailover(ctx context.Context, t *site.Site, m site.Mapping, found []Step, operator string) []Step
+	// The others return once the operation has begun.
+	Stop(ctx context.Context, guest, operator string) error
+	Start(ctx context.Context, guest, operator string) error
+	Snapshot(ctx context.Context, guest, name, note, operator string) error
+}
+
+// Attach provides the Operator, which exists only once the API is served.
+func (s *Sites) Attach(o Operator) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.attached = o
+}
+
+// operator returns nil before Attach.
+func (s *Sites) operator() Operator {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.attached
+}
+
+func (s *Sites) alive(host string) bool {
+	return host == s.deps.Config.Name || s.deps.Gossip.State(host) == gossip.Alive
 }
 
 // Sites manages a member's connections to other sites.
@@ -68,6 +105,7 @@ type Sites struct {
 	deps Deps
 
 	mu        sync.Mutex
+	attached  Operator
 	serving   map[string]bool // sites for which a task runs
 	contacts  map[string]*contact
 	receivers map[string]*receiver
@@ -93,6 +131,7 @@ func (s *Sites) Find(name string) (site.Site, error) {
 // isCurrent reports whether a site has been neither changed nor removed.
 func (s *Sites) isCurrent(t *site.Site) bool {
 	now, err := s.Find(t.Name)
+	now.Version = t.Version
 	return err == nil && reflect.DeepEqual(&now, t)
 }
 
@@ -100,22 +139,26 @@ func (s *Sites) isCurrent(t *site.Site) bool {
 func (s *Sites) Status(now time.Time) []site.Status {
 	all := []site.Status{}
 	for _, t := range s.all() {
-		records := map[string]site.Record{}
-		for _, guest := range s.guests(&t) {
-			records[guest] = s.record(&t, guest)
-		}
-		for _, guest := range s.recorded(&t) { // a guest that is no longer sent can still run twice
-			if r := s.record(&t, guest); r.TakenOver || r.Unchecked {
-				if a, exists := s.deps.Node.Guest(guest); exists && s.covers(&t, &a) {
-					records[guest] = r
-				}
+		guests := map[string]site.Guest{}
+		sent := s.guests(&t)
+		for _, guest := range slices.Concat(sent, s.recorded(&t)) {
+			g := site.Guest{Record: s.record(&t, guest)}
+			a, exists := s.deps.Node.Guest(guest)
+			if t.To != nil && exists {
+				g.Moved = g.TakenOver && (g.IsKept(&a) || s.move(&t).BlocksBoots())
+				g.StandbyOnly = s.deps.Backups.State(&a).Plan == nil
+			} else {
+				g.StandbyOnly = g.HasStandby
+			}
+			// A guest that is no longer sent can still run twice.
+			if slices.Contains(sent, guest) || (g.TakenOver || g.Unchecked) && exists && s.covers(&t, &a) {
+				guests[guest] = g
 			}
 		}
-		st := t.Status(records, now)
-		if !t.TakenOver.IsZero() {
-			s.mu.Lock()
-			st.Takeover = slices.Clone(s.failovers[t.Name])
-			s.mu.Unlock()
+		report := s.report(&t)
+		st := t.Status(guests, report, now)
+		if st.Move = s.move(&t); !t.TakenOver.IsZero() {
+			st.Takeover = report.Failover
 		}
 		all = append(all, st)
 	}
@@ -135,8 +178,20 @@ func (s *Sites) guests(t *site.Site) (names []string) {
 	}
 	return slices.DeleteFunc(names, func(guest string) bool {
 		a, exists := s.deps.Node.Guest(guest)
-		return !exists || s.deps.Backups.State(&a).Plan == nil
+		return !exists || !s.sends(t, &a)
 	})
+}
+
+// sends reports whether a guest is sent to a site. A return link has those that have come from there.
+func (s *Sites) sends(t *site.Site, a *raftstate.Assignment) bool {
+	switch {
+	case !t.Retains():
+		from, _ := s.opposite(t)
+		return !s.record(&from, a.Guest).Taken.IsZero()
+	case len(t.To.Guests) > 0:
+		return slices.Contains(t.To.Guests, a.Guest)
+	}
+	return t.To.RPO(a.Guest) > 0 || s.deps.Backups.State(a).Plan != nil
 }
 
 // recorded returns the guests that have a record for a site.
@@ -213,12 +268,20 @@ func (s *Sites) serve(ctx context.Context, t *site.Site) {
 			}
 		}()
 	}
-	if t.To != nil {
+	if t.To != nil && !t.Paused {
 		l, h := newClient(s, t), heartbeat{client: newClient(s, t)}
 		defer l.http.CloseIdleConnections()
+		defer h.http.CloseIdleConnections()
+		v := mover{client: l}
 		repeat(func() { h.tick(ctx, l.changed.Swap(false)) })
 		repeat(func() { l.startTransfers(ctx) })
-	} else {
+		repeat(func() { v.tick(ctx) })
+	}
+	if s.receivesHere(t) {
+		s.receiver(t.Name).recheck.Store(true) // the mapping may have changed
+		repeat(func() { s.tend(ctx, t); throttle.Sleep(ctx, tendInterval-pollInterval) })
+	}
+	if t.From != nil && t.Retains() {
 		s.receiver(t.Name).stale.Store(true) // the retention may have changed
 		failed := map[string]time.Time{}
 		repeat(func() { s.sweep(ctx, t) })
@@ -253,7 +316,9 @@ func (s *Sites) change(ctx context.Context, name string, to *site.Site, operator
 func (s *Sites) replaced(set site.Settings) (site.Site, error) {
 	old, err := s.Find(set.Name)
 	switch {
-	case err != nil && len(s.all()) >= site.MaxSites:
+	case err == nil && !old.Retains():
+		return old, errdefs.Errorf("%s is the return link of the site %s, and has no settings", set.Name, old.ReturnOf)
+	case err != nil && len(slices.DeleteFunc(s.all(), func(t site.Site) bool { return !t.Retains() })) >= site.MaxSites:
 		return old, errdefs.Errorf("the limit of %d sites is reached", site.MaxSites)
 	case err == nil && (old.To == nil) != (set.To == nil):
 		return old, errdefs.Errorf("the site %s is configured for the opposite direction: use a separate name for this one", set.Name)
@@ -277,7 +342,7 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	}
 	t = site.Site{Settings: set, Since: time.Now().UTC()}
 	if old.From != nil {
-		t.Since = old.Since
+		t.Since, t.Follows = old.Since, old.Follows
 	}
 	probeCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -353,7 +418,7 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 		if err != nil {
 			return t, errdefs.At("guests", err)
 		}
-		if err := s.deps.Backups.HasPlan(&a); err != nil {
+		if err := s.deps.Backups.HasPlan(&a); err != nil && set.To.RPO(guest) == 0 {
 			return t, errdefs.At("guests", fmt.Errorf("%s: %w", guest, err))
 		}
 	}
@@ -361,9 +426,24 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	if was, err := parseCredential(old.Secret); err == nil && was.cluster == c.cluster && was.host == c.host && was.site == c.site {
 		t.Since = old.Since
 	}
-	answer, err := newClient(s, &t).greet(ctx, Greeting{})
+	if set.To.ReturnHost = ""; old.To != nil && old.To.ReturnAddress == set.To.ReturnAddress {
+		set.To.ReturnHost = old.To.ReturnHost
+	} else if set.To.ReturnAddress != "" {
+		if set.To.ReturnHost = s.deps.Config.Name; s.deps.Config.APIAddress == "" || s.deps.Identity.Role() != pki.RoleHost {
+			return t, errdefs.At("return_address", errdefs.Errorf("run this command on the host whose api_address that is"))
+		}
+	}
+	l := newClient(s, &t)
+	defer l.http.CloseIdleConnections()
+	answer, err := l.greet(ctx, Greeting{})
+	if refusal, _ := errors.AsType[refusedError](err); refusal.TakenOver && t.Secret == old.Secret && refusal.Report.Standby != nil {
+		return t, nil // the guests will come back
+	}
 	if err = cmp.Or(err, s.checkEncrypts(answer)); err != nil {
 		return t, errdefs.Errorf("%w", err)
+	}
+	if set.To.HasRPO() && answer.Report.Standby == nil {
+		return t, errdefs.At("rpo_seconds", errdefs.Errorf("an RPO needs standby disks: enable them at the other site with `pollux site accept --standby`"))
 	}
 	return t, nil
 }
@@ -391,8 +471,18 @@ func (s *Sites) Revoke(ctx context.Context, t site.Site, operator string) error 
 	return s.change(ctx, t.Name, &t, operator, "revoke-site", map[string]any{})
 }
 
-// Remove removes a site. No file is deleted.
+// Remove removes a site and its return link. No file is deleted.
 func (s *Sites) Remove(ctx context.Context, t site.Site, operator string) error {
+	if back, linked := s.opposite(&t); linked && t.Retains() {
+		if err := s.Remove(ctx, back, operator); err != nil {
+			return err
+		}
+	}
+	if d := s.deps.Node.Document(site.MoveKind, t.Name); d.Version != 0 {
+		if err := s.deps.Node.Post(ctx, d, nil, ""); err != nil {
+			return err
+		}
+	}
 	if err := s.saveRetention(ctx, &t); err != nil {
 		return err
 	}

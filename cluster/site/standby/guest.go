@@ -30,6 +30,7 @@ const (
 var (
 	ErrEmpty      = errors.New("the first copy of its disks has not arrived")
 	ErrSuperseded = errors.New("the update was replaced by a later one, or the daemon has restarted")
+	ErrNoSegment  = errors.New("the segment is beyond the end of the disk")
 	ErrTaken      = errors.New("its standby disks are in use for a site failover")
 )
 

@@ -70,7 +70,7 @@ func (s *sender) layout() (all []Disk) {
 func (s *sender) send(limit int) string {
 	s.updates++
 	id := fmt.Sprint("update", s.updates)
-	_, err := s.g.Begin(Update{ID: id, Disks: s.layout(), Create: create, Seed: func(Disk) string { return s.seed }})
+	_, err := s.g.Begin(Update{ID: id, Disks: s.layout(), Create: create, Seed: func(Disk) Seed { return FileSeed(s.seed) }})
 	must(s.t, err)
 	sums := new(cbt.Sums)
 	for i, disk := range s.disks {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/storage/blockfile"
 	"github.com/pollux-ha/pollux/storage/cbt"
 	"github.com/pollux-ha/pollux/storage/durable"
@@ -25,10 +26,10 @@ type overlay struct {
 	data *os.File
 	sums sumsFile
 	base sumsFile // nil if the overlay replaces the disk
-	// resumed is true if data has blocks of an interrupted update, and seed names a file to fill it from. Both are
+	// resumed is true if data has blocks of an interrupted update, and seed may fill it. Both are
 	// scanned segment by segment, when the sender asks for checksums.
 	resumed bool
-	seed    string
+	seed    Seed
 
 	written, failed atomic.Bool
 
@@ -105,7 +106,7 @@ func (o *overlay) zero(offset, n int64) error {
 	if err != nil {
 		return err
 	}
-	if o.resumed || o.seed != "" {
+	if o.resumed || o.seed != nil {
 		if err := zeroRange(o.data, offset, n); err != nil {
 			return err
 		}
@@ -137,10 +138,10 @@ func (o *overlay) zero(offset, n int64) error {
 // current returns the checksums of a segment with the overlay applied.
 func (o *overlay) current(segment int64, into *cbt.Sums) error {
 	if segment < 0 || segment > (o.Bytes-1)/cbt.SegmentBytes {
-		return fmt.Errorf("%s has no segment %d", o.Name, segment)
+		return ErrNoSegment
 	}
 	first, changed := segment*cbt.SegmentBlocks, new(cbt.Sums)
-	if err := cmp.Or(o.scan(segment, o.seed), o.base.read(first, into[:]), o.sums.read(first, changed[:])); err != nil {
+	if err := cmp.Or(o.scan(segment), o.base.read(first, into[:]), o.sums.read(first, changed[:])); err != nil {
 		return err
 	}
 	for block := first; block < first+cbt.SegmentBlocks; block++ {
@@ -152,17 +153,17 @@ func (o *overlay) current(segment int64, into *cbt.Sums) error {
 }
 
 // scan enters the blocks of a segment that were not written by this update, once.
-func (o *overlay) scan(segment int64, seed string) error {
+func (o *overlay) scan(segment int64) error {
 	o.scanning.Lock()
 	defer o.scanning.Unlock()
-	if o.scanned[segment] || !o.resumed && seed == "" {
+	if o.scanned[segment] || !o.resumed && o.seed == nil {
 		return nil
 	}
 	o.scanned[segment] = true
-	found := allocated(o.data, segment, o.Bytes)
-	if found.Count() == 0 && seed != "" {
+	found := allocated(backupstore.Raw{File: o.data, Bytes: o.Bytes}, segment, o.Bytes)
+	if found.Count() == 0 && o.seed != nil {
 		var err error
-		if found, err = o.copySeed(segment, seed); err != nil {
+		if found, err = o.copySeed(segment); err != nil {
 			return err
 		}
 	}
@@ -173,9 +174,11 @@ func (o *overlay) scan(segment int64, seed string) error {
 			return err
 		}
 		sums := sumsOf(buf[:n])
-		for sum := range slices.Chunk(sums, cbt.SumBytes) {
-			if cbt.Sum(sum) == zeroed { // it may be a hole, so the disk's block counts
-				clear(sum)
+		for block := first; block < end; block++ {
+			if sum := sums[(block-first)*cbt.SumBytes:][:cbt.SumBytes]; cbt.Sum(sum) == zeroed {
+				clear(sum) // it may be a hole, so the disk's block counts
+				at, bytes := o.bytes(block, block+1)
+				_ = blockfile.Zero(o.data, at, bytes, true) // this only saves space
 			}
 		}
 		if err := o.enter(first, sums); err != nil {
@@ -185,32 +188,37 @@ func (o *overlay) scan(segment int64, seed string) error {
 	return nil
 }
 
-// allocated returns the blocks of a segment that may have data in a file of some size.
-func allocated(f *os.File, segment, size int64) *cbt.Bitmap {
+// allocated returns the blocks of a segment that may have data, below a limit in bytes.
+func allocated(disk backupstore.Source, segment, limit int64) *cbt.Bitmap {
 	var found cbt.Bitmap
-	end := min((segment+1)*cbt.SegmentBytes, size)
-	for at := blockfile.NextData(f, segment*cbt.SegmentBytes, end); at < end; at = blockfile.NextData(f, at, end) {
-		// SEEK_HOLE would scan the rest of a large file for each segment.
-		n := min(scanBlocks*cbt.BlockBytes-at%cbt.BlockBytes, end-at)
-		found.Add(cbt.Blocks(at, n))
-		at += n
+	end := min((segment+1)*cbt.SegmentBytes, limit, disk.Size())
+	for at := segment * cbt.SegmentBytes; at < end; {
+		next, _ := disk.NextData(at) // 0 after an error
+		if at = max(at, next); at < end {
+			n := min(scanBlocks*cbt.BlockBytes-at%cbt.BlockBytes, end-at) // DataUntil would scan the rest of a large file
+			found.Add(cbt.Blocks(at, n))
+			at += n
+		}
 	}
 	return &found
 }
 
-// copySeed returns the blocks that it has copied. A seed that can't be opened only means that more is sent.
-func (o *overlay) copySeed(segment int64, path string) (*cbt.Bitmap, error) {
-	seed, err := os.Open(path)
+// copySeed returns the blocks that it has copied. A seed that can't be read only means that more is sent.
+func (o *overlay) copySeed(segment int64) (*cbt.Bitmap, error) {
+	seed, release, err := o.seed()
 	if err != nil {
 		return new(cbt.Bitmap), nil
 	}
-	defer seed.Close()
-	size, _ := seed.Seek(0, io.SeekEnd) // 0 after an error
-	size = min(size, o.Bytes)
-	found := allocated(seed, segment, size)
-	for first, end := range found.Runs(cbt.SegmentBlocks) {
-		offset, n := Disk{Bytes: size}.bytes(first, end)
-		if err := reflink.CopyRange(o.data, offset, seed, offset, n); durable.IsNoSpace(err) {
+	defer func() { _ = release() }() // it was only read
+	found := allocated(seed, segment, o.Bytes)
+	for first, end := range found.Runs(scanBlocks) {
+		offset, n := Disk{Bytes: min(seed.Size(), o.Bytes)}.bytes(first, end)
+		if raw, _ := seed.(backupstore.Raw); raw.Local() != nil {
+			err = reflink.CopyRange(o.data, offset, raw.Local(), offset, n)
+		} else {
+			_, err = io.Copy(io.NewOffsetWriter(o.data, offset), io.NewSectionReader(seed, offset, n))
+		}
+		if durable.IsNoSpace(err) {
 			return nil, err
 		}
 	}

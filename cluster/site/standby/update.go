@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"regexp"
@@ -33,8 +34,26 @@ type Update struct {
 	Disks []Disk
 	// Create makes an empty file for a disk.
 	Create func(path string, d Disk) error
-	// Seed returns a local file that may have much in common with a disk that has no standby yet, or "". It may be nil.
-	Seed func(d Disk) string
+	// Seed returns one for a disk that has no standby yet, or nil.
+	Seed func(d Disk) Seed
+}
+
+// Seed opens a local disk that may have much in common with a standby's. Its content is not trusted.
+type Seed func() (disk backupstore.Source, release func() error, err error)
+
+// FileSeed returns a Seed for a raw file or a block device, or nil if it does not exist.
+func FileSeed(path string) Seed {
+	if _, err := os.Stat(path); err != nil {
+		return nil
+	}
+	return func() (backupstore.Source, func() error, error) {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, nil, err
+		}
+		size, _ := f.Seek(0, io.SeekEnd) // 0 after an error
+		return backupstore.Raw{File: f, Bytes: size}, f.Close, nil
+	}
 }
 
 // Begun tells the sender what the standby has.
@@ -44,6 +63,9 @@ type Begun struct {
 	// Empty is true for each disk of which it has nothing.
 	Empty []bool `json:"empty,omitempty"`
 }
+
+// IsEmpty reports whether the standby has nothing of a disk.
+func (b Begun) IsEmpty(disk int) bool { return disk < len(b.Empty) && b.Empty[disk] }
 
 // update is an update in progress.
 type update struct {
@@ -89,7 +111,7 @@ func (g *Guest) Begin(u Update) (b Begun, err error) {
 			g.endUpdate()
 			return Begun{}, fmt.Errorf("prepare the standby of %s: %w", d.Name, err)
 		}
-		g.update.overlays, b.Empty = append(g.update.overlays, o), append(b.Empty, o.replaces() && !o.resumed && o.seed == "")
+		g.update.overlays, b.Empty = append(g.update.overlays, o), append(b.Empty, o.replaces() && !o.resumed && o.seed == nil)
 		if o.replaces() || o.resumed {
 			b.Base = ""
 		}
@@ -109,10 +131,10 @@ func (g *Guest) openOverlay(u Update, d Disk, point Point) (_ *overlay, err erro
 			err = nil // it is replaced
 		}
 	}
-	if _, missing := os.Stat(g.DiskPath(d.Name)); o.replaces() && missing == nil {
-		o.seed = g.DiskPath(d.Name)
-	} else if o.replaces() && u.Seed != nil {
-		o.seed = u.Seed(d)
+	if o.replaces() {
+		if o.seed = FileSeed(g.DiskPath(d.Name)); o.seed == nil && u.Seed != nil {
+			o.seed = u.Seed(d)
+		}
 	}
 	if err = cmp.Or(err, u.Create(path, d)); err != nil {
 		return nil, err
@@ -155,7 +177,7 @@ func (g *Guest) with(id string, disk int, do func(*overlay) error) error {
 	}
 	o := g.update.overlays[disk]
 	err := do(o)
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrNoSegment) {
 		o.failed.Store(true)
 	}
 	return err
