@@ -110,7 +110,7 @@ func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err erro
 	p.Request = w.Request
 	var hosts []string
 	if w.From.Standby != "" {
-		hosts = []string{w.Host}
+		hosts, err = []string{w.Host}, nil
 	} else if w.Kind == hostinfo.JobRestore {
 		hosts, err = r.selectPoint(ctx, &p, w, a)
 	} else {

@@ -70,7 +70,7 @@ var TakeOverSite = declare(Declaration{
 		return nil, console.Errorf(console.CodeRefused, "no copy has arrived from %s", t.Name)
 	case len(failures) == len(steps) && !q.DryRun: // a dry run lists them, with the age of each copy
 		return nil, console.Errorf(console.CodeRefused, "no guest can be failed over; %s", strings.Join(failures, "; "))
-	case since < recentContact:
+	case since < recentContact && (q.DryRun || q.Force || !t.From.Standby): // otherwise it has just been found silent
 		c.warn(fmt.Sprintf("%s was still running %v ago: it contacted this site", t.Name, since.Round(time.Second)))
 	}
 	return func() error {
