@@ -76,6 +76,8 @@ const (
 	BackupPlan Kind = "backup-plan"
 	// The outcome of copying a guest to or from another site: site, outcome, and number, path or error.
 	SiteCopy Kind = "site-copy"
+	// The outcome of a site test, or of a guest in it: site, id, outcome and text.
+	SiteTest Kind = "site-test"
 	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, answer_seconds or reason, and
 	// the result of its comparison.
 	Drill Kind = "drill"
@@ -94,7 +96,7 @@ func Kinds() []Kind {
 		OrderOutcome, TaskEnd, LogUsed, GuestViewed, Assignment,
 		GuestRestore, GuestSnapshot,
 		GuestSuspend, GuestDevice, GuestCrash,
-		SiteCopy, BackupPlan,
+		SiteCopy, SiteTest, BackupPlan,
 		LogSeal,
 		Drill,
 		Incident,

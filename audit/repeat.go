@@ -50,7 +50,7 @@ const (
 // line.
 func (k Kind) counted() bool {
 	switch k {
-	case Operator, TaskEnd, Qualification, Drill, GuestDump, GuestBackup, GuestExport, GuestRestore, GuestSnapshot, BackupPlan, Assignment, LogRepair, LogTrim, LogBreak:
+	case Operator, TaskEnd, Qualification, Drill, SiteTest, GuestDump, GuestBackup, GuestExport, GuestRestore, GuestSnapshot, BackupPlan, Assignment, LogRepair, LogTrim, LogBreak:
 		return false
 	case LogSeal:
 		return false

@@ -18,6 +18,17 @@ type (
 	SiteTo = site.To
 	// SiteFrom configures how copies are kept.
 	SiteFrom = site.From
+	// SiteStandby is the state of a guest's standby disks.
+	SiteStandby = site.Standby
+	// SiteMapping gives another site's guests local networks, storage and CPU.
+	SiteMapping = site.Mapping
+	// SiteMoveStatus is the progress of a planned move.
+	SiteMoveStatus = site.Move
+	// SiteTest is the report of a site test, and SiteTestedGuest a guest's part in it.
+	SiteTest        = site.Test
+	SiteTestedGuest = site.TestedGuest
+	// SiteTestSchedule schedules site tests.
+	SiteTestSchedule = site.TestPlan
 )
 
 // SetSiteRequest adds a site, or changes its settings: POST /api/v1/sites. With From, the host that handles the request
@@ -93,6 +104,27 @@ type SiteMove struct {
 	Link     string   `json:"link"`
 	Address  string   `json:"address"`
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// SiteTestRequest boots another site's guests from their standby disks on an isolated network, and probes them: POST
+// /api/v1/sites/{name}/test, on the host with the copies. It does not wait: Site.Test has the report.
+type SiteTestRequest struct {
+	Guests   []string `json:"guests,omitempty"` // empty: those that a site failover would start
+	Operator string   `json:"operator,omitempty"`
+	DryRun   bool     `json:"dry_run,omitempty"`
+}
+
+// SiteTestPlan describes what a site test does, or would do.
+type SiteTestPlan struct {
+	ID string `json:"id,omitempty"`
+	// Link is the name of the Site that reports the test.
+	Link   string            `json:"link"`
+	Guests []SiteTestedGuest `json:"guests"` // in start order
+}
+
+// TestSite begins a site test.
+func (c *Client) TestSite(ctx context.Context, name string, r SiteTestRequest) (*SiteTestPlan, error) {
+	return call[SiteTestPlan](ctx, c, http.MethodPost, "/sites/"+url.PathEscape(name)+"/test", r)
 }
 
 // MoveToSite begins a planned move.

@@ -123,7 +123,7 @@ func (p *forkProcess) run(origin *os.File) error {
 	return f.Err()
 }
 
-// boot is the rest of run for the fork of a mirror.
+// boot is the rest of run for a fork without memory.
 func (p *forkProcess) boot(f *fork.Fork, m *vmm.Machine) error {
 	if p.replay != nil {
 		return errors.New("the guest is mirrored, and a copy that boots has none of its connections: run the drill without comparing replies")
@@ -133,7 +133,7 @@ func (p *forkProcess) boot(f *fork.Fork, m *vmm.Machine) error {
 		err = m.Start()
 	}
 	if err != nil && f.Err() == nil {
-		return brokenError{fmt.Errorf("the mirror does not boot: %w", err)}
+		return brokenError{fmt.Errorf("the guest does not boot from these disks: %w", err)}
 	}
 	p.state.Running = err == nil
 	p.states <- p.state
@@ -169,7 +169,7 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 		return nil, err
 	}
 	for i := range c.Nets {
-		c.Nets[i].VLAN = 0 // its taps lead only to the drill's probes, which are untagged
+		c.Nets[i].VLAN = 0 // its taps lead to an isolated network, which is untagged
 	}
 	// A fork's TPM is a copy, like its disks. Its failure must not be blamed on the guest.
 	err = new(guestTPM).open(cfg, &c, func(kind audit.Kind, why error) {
@@ -180,13 +180,18 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	output := &forkOutput{}
+	output := &forkOutput{shared: cfg.NetNS != ""}
 	c.ClockOffset = clockOffset(cfg.Spec, time.Now())
 	c.Output, c.Drive = output, new(cdrom).open(cfg.Spec.CDROM, cfg.BootFiles)
 	if p.cfg.Limits.Compare > 0 { // its taps stay down
 		p.replay = newReplay()
 		c.Output = p.replay
-	} else if err := setUpForkTaps(p.cfg); err != nil {
+	} else if output.shared {
+		err = joinBridges(p.cfg)
+	} else {
+		err = setUpForkTaps(p.cfg)
+	}
+	if err != nil {
 		return nil, err
 	}
 	c.OnPower = func(e platform.PowerEvent) { p.end(brokenError{fmt.Errorf("the guest has stopped (%v)", e)}) }

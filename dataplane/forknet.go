@@ -6,6 +6,8 @@ import (
 	"net"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/vmm"
@@ -50,16 +52,45 @@ func setUpForkTaps(c ipc.ForkConfig) error {
 	return nil
 }
 
+// joinBridges connects a fork's taps to a network that it shares with other forks.
+func joinBridges(c ipc.ForkConfig) error {
+	namespace, err := netns.GetFromPath(c.Process.NetNS)
+	if err != nil {
+		return fmt.Errorf("open the shared network: %w", err)
+	}
+	defer namespace.Close()
+	h, err := netlink.NewHandleAt(namespace, unix.NETLINK_ROUTE)
+	if err != nil {
+		return fmt.Errorf("enter the shared network: %w", err)
+	}
+	defer h.Close()
+	for i, n := range c.Process.Spec.Nets {
+		tap, err := h.LinkByName(c.Process.Taps[i])
+		bridge, missing := h.LinkByName(c.Bridges[i])
+		if err = errors.Join(err, missing); err == nil {
+			err = errors.Join(h.LinkSetMTU(tap, max(n.MTU, tap.Attrs().MTU)), h.LinkSetMaster(tap, bridge), h.LinkSetUp(tap))
+		}
+		if err != nil {
+			return fmt.Errorf("connect NIC %d of the fork: %w", i, err)
+		}
+	}
+	return unix.Close(ipc.ForkSocket + 1)
+}
+
 // forkOutput receives a fork's output. It sends frames to the taps and discards the rest.
 type forkOutput struct {
 	discardOutput
 	machine *vmm.Machine
+	shared  bool   // it has other neighbours than the probes
 	frame   []byte // guarded by the device lock
 }
 
 func (w *forkOutput) Transmit(nic int, frame []byte) {
-	w.frame = readdressToTap(append(w.frame[:0], frame...))
-	_ = w.machine.Emit(nic, w.frame) // on error the frame is lost, as on any network
+	if !w.shared {
+		w.frame = readdressToTap(append(w.frame[:0], frame...))
+		frame = w.frame
+	}
+	_ = w.machine.Emit(nic, frame) // on error the frame is lost, as on any network
 }
 
 // discardOutput discards all output of a fork other than frames.

@@ -89,7 +89,7 @@ func isException(e *event) bool {
 		return e.has("stage") || e.has("reason")
 	case audit.LogSeal: // events about keys and heads have neither
 		return e.has("reason") || e.has("error")
-	case audit.Drill:
+	case audit.Drill, audit.SiteTest:
 		return e.text("outcome") != "passed"
 	case audit.OrderOutcome:
 		return isRefused(e)

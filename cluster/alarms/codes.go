@@ -40,6 +40,7 @@ const (
 	SiteCopyOld   = "site-copy-old"       // a guest's newest complete copy at the second site is too old, or missing
 	SiteBehind    = "site-standby-behind" // a guest's standby disks at the second site miss its RPO, or are not updated
 	SiteNotReady  = "site-not-ready"      // a site failover could not start a guest
+	SiteUntested  = "site-test-failed"    // a scheduled site test has not passed
 	SiteTakenOver = "site-taken-over"     // the second site runs this cluster's guests
 	SiteUnchecked = "site-unchecked"      // guests booted without a reply from the second site
 	DrillOverdue  = "drill-overdue"       // a scheduled drill has not passed
@@ -163,6 +164,7 @@ var kinds = map[string]kind{
 	SiteCopyOld:   {Warning, "a-copy-at-another-site-is-too-old"},
 	SiteBehind:    {Warning, "standby-disks-are-behind"},
 	SiteNotReady:  {Warning, "a-guest-could-not-start-at-the-recovery-site"},
+	SiteUntested:  {Warning, "a-site-test-has-not-passed"},
 	SiteTakenOver: {Critical, "another-site-has-taken-over"},
 	SiteUnchecked: {Critical, "guests-booted-without-a-reply-from-the-other-site"},
 	DrillOverdue:  {Warning, "a-drill-is-overdue"},

@@ -82,6 +82,10 @@ func (h *History) add(r Record) {
 	}
 	for _, e := range r.Entries {
 		switch {
+		case e.Observation != nil && e.Observation.Code == SiteLost:
+			l := *e.Observation
+			l.At = l.Since
+			end(l, e.Observation.At)
 		case e.Observation != nil:
 			if l, ok := open[e.Observation.Guest]; ok {
 				e.Observation = new(e.Observation.backdated(l))

@@ -44,6 +44,12 @@ func EndOfObservation(guest string, at time.Time) Observation {
 	return Observation{At: at, Guest: guest, State: Unknown}
 }
 
+// SiteOutage returns the Observation of a guest's downtime in a failover from another site. Unlike others it holds from
+// Since until At.
+func SiteOutage(guest, site string, since, until time.Time) Observation {
+	return Observation{At: until, Since: since, Guest: guest, State: Down, Code: SiteLost, Text: "the site " + site + " was lost", Visibility: Remote}
+}
+
 // isStart reports whether the guest was told to start but did not run yet. Its state is Stopped, because it is not yet
 // known whether the start will fail.
 func (l Observation) isStart() bool { return l.State == Stopped && l.Code != "" }
@@ -77,6 +83,7 @@ const (
 	AllOff       = "hosts-off"
 	Maintenance  = "maintenance"
 	Other        = "other"
+	SiteLost     = "site-lost"
 )
 
 // Observe builds an observation from a member's knowledge. host is that member, responds reports whether another member

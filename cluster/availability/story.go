@@ -58,7 +58,12 @@ func Explain(s StoryInput) Story {
 		if of = s.incident(e); of != nil {
 			out.Sentences = append(out.Sentences, of.Explanation)
 		}
-		out.Sentences = append(out.Sentences, describeImpact(e), describeInitiator(e, operation, s.Location))
+		if of != nil && of.Cause == incident.SiteLost {
+			own, _ := of.Only([]string{s.Guest})
+			out.Sentences = append(out.Sentences, own.Impact, own.Loss)
+		} else {
+			out.Sentences = append(out.Sentences, describeImpact(e), describeInitiator(e, operation, s.Location))
+		}
 	}
 	out.Sentences = append(slices.DeleteFunc(out.Sentences, func(x string) bool { return x == "" }), s.describeCurrent(events, last)...)
 	if of != nil {
@@ -76,7 +81,8 @@ func (s *StoryInput) incident(e Event) *incident.Incident {
 		for _, effect := range s.Incidents[n].Effects {
 			crash := effect.Outcome == incident.Crashed && e.text(incident.Key) == incident.MarkCrash
 			change := effect.Term != 0 && uint64(effect.Term) == e.Term && slices.Contains([]string{kindFailover, kindSwitchover, kindStart, kindGoSolo}, e.Kind)
-			if effect.Guest == s.Guest && (crash || change) {
+			restore := effect.Outcome == incident.FailedOver && e.Kind == kindRestore && effect.At.Sub(e.At).Abs() < time.Minute
+			if effect.Guest == s.Guest && (crash || change || restore) {
 				return &s.Incidents[n]
 			}
 		}
@@ -92,6 +98,10 @@ func trigger(before []Event, e Event) *Event {
 	for _, o := range slices.Backward(before) {
 		if e.Kind == kindStart && o.Kind == kindStop && !stopped { // a reboot stops the guest first
 			operations, stopped = []string{"reboot"}, true
+			continue
+		}
+		if e.Kind == kindStart && o.restoration() != "" { // a restore may start the guest
+			operations = []string{o.text("what")}
 			continue
 		}
 		if e.At.Sub(o.At) > maxOperationDelay || o.isTransition() && (e.Kind != kindRestore || o.Kind != kindStop) { // a restore may stop the guest first

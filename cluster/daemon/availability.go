@@ -26,6 +26,7 @@ func (d *Daemon) newAvailability() *observer.Availability {
 			_, is := d.quarantine.Maintenance(host)
 			return is
 		},
+		SiteOutage: func(guest string) (string, time.Time, time.Time) { return d.guests.Sites.Outage(guest) },
 		Objectives: func() map[string]availability.Objective {
 			return availability.Objectives(d.node.Documents(availability.ObjectiveKind))
 		},

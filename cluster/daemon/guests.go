@@ -97,7 +97,7 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Sites = sitesync.New(sitesync.Deps{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
 		Operators: d.operators, Records: d.records, Events: d.audit, Catalog: g.Catalog, Keyring: d.keyring,
-		Cluster: d.cluster.ID, Standbys: standbys, Peers: d.peers,
+		Cluster: d.cluster.ID, Standbys: standbys, Peers: d.peers, Supervisors: d.supervisors,
 	})
 	g.Catalog.AddSource(g.Sites.Locations)
 	g.Catalog.OnDamage = func(ctx context.Context, p restorepoint.Point) {

@@ -103,13 +103,16 @@ func (r Request) For(spec raftstate.Spec) (s Setup, err error) {
 		}
 		s.Probes = append(s.Probes, p)
 	}
-	s.RoomBytes = cmp.Or(r.RoomBytes, max(int64(spec.MemoryBytes/4), defaultBuffer))
+	s.RoomBytes = cmp.Or(r.RoomBytes, DefaultRoom(spec))
 	s.MemoryBytes = spec.MemoryBytes + 2*uint64(s.RoomBytes)
 	if r.CompareSeconds > 0 {
 		s.MemoryBytes += ipc.MaxCompareBytes
 	}
 	return s, nil
 }
+
+// DefaultRoom returns the default of Request.RoomBytes.
+func DefaultRoom(spec raftstate.Spec) int64 { return max(int64(spec.MemoryBytes/4), defaultBuffer) }
 
 // addresses parses the guest's address and the source address of the probes.
 func addresses(address, from string) (guest netip.Addr, neighbour netip.Prefix, err error) {

@@ -41,6 +41,13 @@ func Build(records []Record) []Incident {
 		}
 		all[len(all)-1-n] = i
 	}
+	for _, i := range x.siteIncidents() {
+		n := slices.IndexFunc(all, func(o Incident) bool { return !o.At.After(i.At) })
+		if n < 0 {
+			n = len(all)
+		}
+		all = slices.Insert(all, n, i)
+	}
 	return all
 }
 
@@ -151,7 +158,9 @@ func (x *index) incident(g *group) Incident {
 	x.addOutage(&i, g)
 	x.addMeasurements(&i, lead)
 	x.addRecovery(&i, g)
-	x.addAcknowledgements(&i, g)
+	for _, r := range g.records { // its ID changes if a late log gives it an earlier first record
+		x.addAcknowledgements(&i, r.id())
+	}
 	slices.SortStableFunc(i.Timeline, func(a, b Step) int { return a.At.Compare(b.At) })
 	return i
 }
@@ -234,15 +243,11 @@ func (x *index) addRecovery(i *Incident, g *group) {
 	}
 }
 
-// addAcknowledgements also finds acknowledgements under an older ID, from before a late log gave the incident an
-// earlier first record.
-func (x *index) addAcknowledgements(i *Incident, g *group) {
-	for _, r := range g.records {
-		for _, ack := range x.by[key{MarkAcknowledged, r.id(), 0}] {
-			if i.Acknowledged == nil && ack.Revision >= i.Revision() {
-				i.Acknowledged = ack.acknowledgement()
-			}
-			i.Timeline = append(i.Timeline, Step{ack.At(), "Acknowledged by " + person(ack.event.Actor)})
+func (x *index) addAcknowledgements(i *Incident, id string) {
+	for _, ack := range x.by[key{MarkAcknowledged, id, 0}] {
+		if i.Acknowledged == nil && ack.Revision >= i.Revision() {
+			i.Acknowledged = ack.acknowledgement()
 		}
+		i.Timeline = append(i.Timeline, Step{ack.At(), "Acknowledged by " + person(ack.event.Actor)})
 	}
 }

@@ -29,6 +29,7 @@ const (
 	Disk        Cause = "disk"
 	Memory      Cause = "memory"
 	GuestCrash  Cause = "guest-crash"
+	SiteLost    Cause = "site-lost" // an administrator has declared a whole site lost
 )
 
 // Outcome is what a fault did to a guest.
@@ -41,8 +42,10 @@ const (
 	Evacuated   Outcome = "evacuated"
 	Crashed     Outcome = "crashed"
 	Repaired    Outcome = "repaired"
-	ReplicaLost Outcome = "replica-lost" // joins an incident, but starts none
-	Down        Outcome = "down"         // it had no replica, and waits for its host
+	ReplicaLost Outcome = "replica-lost"  // joins an incident, but starts none
+	Down        Outcome = "down"          // it had no replica, and waits for its host
+	FailedOver  Outcome = "site-failover" // it was restored at this site
+	TakenOver   Outcome = "taken-over"    // another site has taken it over
 )
 
 func (o Outcome) changesRoles() bool { return o == Continued || o == Restarted || o == Evacuated }
@@ -84,8 +87,10 @@ type Effect struct {
 	PauseUS int64          `json:"pause_us,omitempty"`
 	// LossPossible is true if acknowledged writes may be missing.
 	LossPossible bool `json:"loss_possible,omitempty"`
+	// LostSince is the time of the copy that a site failover has used.
+	LostSince time.Time `json:"lost_since,omitzero"`
 
-	waiting bool // it is Restarted, but has not booted yet
+	waiting bool // it is Restarted or FailedOver, but has not booted yet
 }
 
 // Step is a line of an incident's timeline.
@@ -118,7 +123,7 @@ func (i Incident) Revision() (n int) {
 
 // Severity is alarms.Critical if a guest failed over, restarted or crashed, and otherwise alarms.Warning.
 func (i Incident) Severity() alarms.Severity {
-	if len(i.guests(Continued, Restarted, Crashed)) > 0 {
+	if len(i.guests(Continued, Restarted, Crashed, FailedOver, TakenOver)) > 0 {
 		return alarms.Critical
 	}
 	return alarms.Warning

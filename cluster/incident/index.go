@@ -20,6 +20,7 @@ type key struct {
 // index holds the records of all members without duplicates. Each list is ordered by time.
 type index struct {
 	effects []*Record
+	sites   []*Record // the guests of site failovers
 	by      map[key][]*Record
 	moves   map[key]*evidence.Move
 }
@@ -69,7 +70,9 @@ func (x *index) add(r *Record) {
 	switch r.Mark {
 	case MarkChange, MarkCrash, MarkMemoryRepair, MarkDiskRepair:
 		x.effects = append(x.effects, r)
-	case MarkRecovered:
+	case MarkSiteFailover, MarkSiteTakenOver:
+		x.sites = append(x.sites, r)
+	case MarkRecovered, MarkSiteStarted:
 		file(r.Guest)
 	case MarkAcknowledged:
 		file(r.ID)

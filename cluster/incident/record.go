@@ -24,6 +24,10 @@ const (
 	MarkRecovered    Mark = "recovered"
 	MarkUnreachable  Mark = "unreachable"
 	MarkMeasurements Mark = "measurements"
+	// A guest of a site failover was restored here, has started here, or was taken over by the other site.
+	MarkSiteFailover  Mark = "site-failover"
+	MarkSiteStarted   Mark = "site-started"
+	MarkSiteTakenOver Mark = "site-taken-over"
 )
 
 // The marks of other events.
@@ -77,6 +81,12 @@ type Detail struct {
 	// Lost are the processes that a starting daemon no longer found. Samples are then the last ones that its predecessor saved.
 	Lost     []string `json:"lost,omitempty"`
 	Rebooted bool     `json:"rebooted,omitempty"`
+
+	// Site and the time of its SiteFailover identify one. DownSince is zero for a guest that is left stopped.
+	Site         string    `json:"site,omitempty"`
+	SiteFailover time.Time `json:"site_failover,omitzero"`
+	LostSince    time.Time `json:"lost_since,omitzero"`
+	DownSince    time.Time `json:"down_since,omitzero"`
 
 	ID       string `json:"id,omitempty"`
 	Revision int    `json:"revision,omitempty"`

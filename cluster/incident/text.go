@@ -28,7 +28,11 @@ func (e Effect) sentence(guests []string) string {
 		return fmt.Sprintf("%s continued on %s after %s", who, e.Host, pause)
 	case e.waiting:
 		return fmt.Sprintf("%s will restart on %s", who, e.Host)
-	case e.Outcome == Restarted && e.PauseUS > 0:
+	case e.Outcome == TakenOver:
+		return who + " may run at the other site, and can't boot here"
+	case e.Outcome == FailedOver && e.PauseUS == 0:
+		return fmt.Sprintf("%s failed over to %s without starting", who, e.Host)
+	case (e.Outcome == Restarted || e.Outcome == FailedOver) && e.PauseUS > 0:
 		return fmt.Sprintf("%s restarted on %s after an outage of up to %s", who, e.Host, pause)
 	case e.Outcome == Down:
 		return fmt.Sprintf("%s went down with %s", who, e.Host)
@@ -43,7 +47,7 @@ func (e Effect) sentence(guests []string) string {
 }
 
 func (i Incident) impact() string {
-	order := []Outcome{Down, Crashed, Restarted, Continued, Evacuated, Repaired, ReplicaLost}
+	order := []Outcome{Down, FailedOver, TakenOver, Crashed, Restarted, Continued, Evacuated, Repaired, ReplicaLost}
 	effects := slices.SortedFunc(slices.Values(i.Effects), func(a, b Effect) int {
 		return cmp.Or(slices.Index(order, a.Outcome)-slices.Index(order, b.Outcome), cmp.Compare(a.Host, b.Host), b.Count-a.Count, cmp.Compare(a.Guest, b.Guest))
 	})
@@ -51,7 +55,8 @@ func (i Incident) impact() string {
 	for len(effects) > 0 && len(sentences) < maxSentences {
 		shared, guests := effects[0], []string(nil)
 		alike := func(e Effect) bool {
-			return e.Outcome == shared.Outcome && e.Host == shared.Host && e.Count == shared.Count && e.waiting == shared.waiting
+			return e.Outcome == shared.Outcome && e.Host == shared.Host && e.Count == shared.Count && e.waiting == shared.waiting &&
+				(e.Outcome != FailedOver || (e.PauseUS > 0) == (shared.PauseUS > 0))
 		}
 		for ; len(effects) > 0 && alike(effects[0]); effects = effects[1:] {
 			guests = append(guests, effects[0].Guest)
@@ -66,6 +71,9 @@ func (i Incident) impact() string {
 }
 
 func (i Incident) loss() string {
+	if i.Cause == SiteLost {
+		return i.siteLoss()
+	}
 	var doubtful []string
 	for _, e := range i.Effects {
 		if e.LossPossible {
@@ -87,7 +95,7 @@ func (i Incident) loss() string {
 // formats a time.
 func (i Incident) Recovery(clock func(time.Time) string) string {
 	switch {
-	case i.Open() && i.Cause == GuestCrash:
+	case i.Open() && (i.Cause == GuestCrash || i.Cause == SiteLost):
 		return "Still down: " + textfmt.Some(i.Pending, maxNames) + "."
 	case i.Open():
 		return "Protection is not back yet for " + textfmt.Some(i.Pending, maxNames) + "."

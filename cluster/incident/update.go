@@ -46,7 +46,7 @@ func Update(all []Incident, now func(guest string) GuestState, downOn func(host 
 			}
 			i.Impact, i.Loss = i.impact(), i.loss()
 		}
-		failedLater[i.Host] = true
+		failedLater[i.Host] = failedLater[i.Host] || i.Cause != SiteLost
 		slices.Sort(pending)
 		if i.Pending = slices.Compact(pending); i.Cause == Unreachable && !i.Open() {
 			i.Explanation = "Host " + i.Host + " stopped responding. The cause is unknown."

@@ -19,6 +19,9 @@ const ForkSubcommand = "fork"
 // ForkSocket is that process's file descriptor for the socket to the replica.
 const ForkSocket = 3
 
+// ForkNetwork is the path by which that process opens a shared network namespace.
+const ForkNetwork = "/proc/self/fd/4"
+
 // ForkLimits limits a fork's resources.
 type ForkLimits struct {
 	// BufferBytes limits what the replica keeps in memory for the fork, and also what the fork may write to its own
@@ -39,6 +42,8 @@ type ForkConfig struct {
 	// Neighbour is the address of the fork's network namespace on the link of one of the guest's NICs.
 	Neighbour netip.Prefix `json:"neighbour"`
 	NIC       int          `json:"card"`
+	// Bridges has one for each NIC, if the fork shares a network with others. They are in the namespace Process.NetNS.
+	Bridges []string `json:"bridges,omitempty"`
 }
 
 // ForkTap returns the name of a NIC's tap in a fork's network namespace.

@@ -51,7 +51,7 @@ func (b Boot) Reason(site string) string {
 	case BootDelayed:
 		return fmt.Sprintf("waiting up to %v for the site %s to confirm that it is not running the guest", BootWait, site)
 	case BootBlocked:
-		return fmt.Sprintf("the site %s has taken over, so the guest does not boot here. To run it here, stop it there and run `pollux site remove %s`", site, textfmt.Shell(site))
+		return fmt.Sprintf("the site %s has taken over, so the guest does not boot here. Bring it back with `pollux site move` there, or stop it there and run `pollux site remove %s`", site, textfmt.Shell(site))
 	default:
 		return ""
 	}

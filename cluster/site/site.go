@@ -62,6 +62,9 @@ type Site struct {
 	// Paused is true for a sending return link until an administrator or a planned move starts it.
 	Paused bool `json:"paused,omitempty"`
 
+	// TestsSince is when the schedule of its tests was set.
+	TestsSince time.Time `json:"tests_since,omitzero"`
+
 	// Version is that of the document from which it was read.
 	Version uint64 `json:"-"`
 }
@@ -110,6 +113,7 @@ type From struct {
 	// Standby keeps each guest's disks ready to boot. They may take as much space as QuotaBytes again.
 	Standby bool `json:"standby,omitempty"`
 	Mapping
+	Tests *TestPlan `json:"tests,omitempty"`
 }
 
 // Complete fills in the defaults and validates the settings.
@@ -126,6 +130,9 @@ func (s *Settings) Complete() error {
 		errs = append(errs, errdefs.At("lock_seconds", retention.CheckLock(s.From.LockSeconds)))
 		if s.From.ReuseBackups != "" {
 			errs = append(errs, errdefs.At("reuse_backups", backupplan.CheckTarget(s.From.ReuseBackups)))
+		}
+		if errs = append(errs, s.From.Tests.check()); s.From.Tests != nil && !s.From.Standby {
+			errs = append(errs, errdefs.At("standby", errors.New("scheduled site tests need standby disks")))
 		}
 		if errs = append(errs, s.From.check()); s.From.QuotaBytes <= 0 {
 			errs = append(errs, errdefs.At("quota_bytes", errors.New("specify a quota: the disk space that the site's copies may use")))
@@ -201,6 +208,11 @@ type Record struct {
 	// the guest has gone back.
 	Arriving *Arriving `json:"arriving,omitempty"`
 	Taken    time.Time `json:"taken,omitzero"`
+	// LostSince is that of the last Arriving, and Outage the downtime of the last unplanned one.
+	LostSince time.Time `json:"lost_since,omitzero"`
+	Outage    *Outage   `json:"outage,omitempty"`
+	// Tested is the guest's part in its last site test.
+	Tested *TestedGuest `json:"tested,omitempty"`
 
 	// The remaining fields are the sender's. Sending is the backup in transit, and Done the time of the last one that
 	// needs no further attempt.
@@ -244,6 +256,12 @@ type Arriving struct {
 	LostSince time.Time `json:"lost_since"`
 	DownSince time.Time `json:"down_since,omitzero"`
 	Starts    bool      `json:"starts,omitempty"`
+}
+
+// Outage is the time from the loss of a site until a guest has started at this one. Until is zero before that.
+type Outage struct {
+	Since time.Time `json:"since"`
+	Until time.Time `json:"until,omitzero"`
 }
 
 // Base is a packed backup that the other site has as a set of qcow2 images. The next copy has the changes since then.

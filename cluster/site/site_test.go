@@ -68,10 +68,10 @@ func TestWhenACopyIsTooOld(t *testing.T) {
 		{Site{}, ago(2), false}, {Site{Secret: "x", TakenOver: now}, ago(2), false},
 	} {
 		c.site.MaxAgeSeconds = int64(DefaultMaxAge / time.Second)
-		if got := c.site.Status(map[string]Record{"g": {Time: c.copy}}, now); got.Copies[0].Overdue != c.overdue || got.Empty {
+		if got := c.site.Status(map[string]Guest{"g": {Record: Record{Time: c.copy}}}, Report{}, now); got.Copies[0].Overdue != c.overdue || got.Empty {
 			t.Errorf("%d: %+v", i, got)
 		}
-		if got := c.site.Status(nil, now); c.copy.IsZero() && got.Empty != c.overdue {
+		if got := c.site.Status(nil, Report{}, now); c.copy.IsZero() && got.Empty != c.overdue {
 			t.Errorf("%d: %+v", i, got)
 		}
 	}

@@ -23,6 +23,10 @@ type Status struct {
 	Paused   bool   `json:"paused,omitempty"`
 	// Move is the last planned move from this cluster.
 	Move *Move `json:"move,omitempty"`
+	// Test is the last site test, NextTest when the next one is due, and TestProblem is Site.TestProblem.
+	Test        *Test     `json:"test,omitempty"`
+	NextTest    time.Time `json:"next_test,omitzero"`
+	TestProblem string    `json:"test_problem,omitempty"`
 }
 
 // Copy is the newest complete copy of a guest.
@@ -96,4 +100,15 @@ func (s *Site) Status(guests map[string]Guest, report Report, now time.Time) Sta
 	}
 	st.Empty = len(guests) == 0 && late(s.Since)
 	return st
+}
+
+// Idle reports whether it is a return link on which no guest is waiting or being sent.
+func (t Status) Idle() bool {
+	switch {
+	case t.ReturnOf == "" || t.Move.Active():
+		return false
+	case t.From != nil:
+		return !t.TakenOver.IsZero() && !slices.ContainsFunc(t.Takeover, func(g Taken) bool { return !g.Done })
+	}
+	return !slices.ContainsFunc(t.Copies, func(c Copy) bool { return !c.Moved })
 }

@@ -195,6 +195,8 @@ var examples = map[string][]string{
 	"encryption status":  {"pollux encryption status"},
 
 	"site accept":   {"pollux site accept north --directory /srv/north --quota 2T --token-file north.token"},
+	"site move":     {"pollux site move south --dry-run"},
+	"site test":     {"pollux site test north --guest ehr-db,ehr-web", `pollux site test north --schedule "sun 03:30"`},
 	"site remove":   {"pollux site remove north"},
 	"site revoke":   {"pollux site revoke north"},
 	"site send":     {"pollux site send south --address south.hospital.example:7702 --token-file north.token"},

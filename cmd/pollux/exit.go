@@ -41,8 +41,8 @@ const exitCodesHelp = `Exit codes:
    9  refused: not allowed in the current state, name already in use, or member not found
   10  the daemon is not responding or is rate limiting requests
   11  invalid token, or permission denied
-  12  qualification or drill failed
-  13  qualification inconclusive, or drill aborted
+  12  qualification, drill or site test failed
+  13  qualification inconclusive, or drill or site test aborted
   14  a member has a problem: disk space or speed, CPU or memory load, event log, clock or version`
 
 var exitCodes = map[console.Code]int{

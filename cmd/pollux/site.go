@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 func (p *app) siteCommand() *cobra.Command {
 	return commandGroup("site", "Manage disaster recovery to another site", `Keeps off-site copies of guests on another cluster. The receiving site issues a token. It keeps each guest's disks
 ready to boot, and retains the scheduled backups. The guests can fail over or move to it, and back.`,
-		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteFailoverCommand(), p.siteMoveCommand(),
+		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteTestCommand(), p.siteFailoverCommand(), p.siteMoveCommand(),
 		p.siteOperationCommand("revoke NAME", "Revoke a site's token; its copies remain usable", "can no longer send copies", (*console.Client).RevokeSite),
 		p.siteOperationCommand("remove NAME", "Remove a site and stop transfers; no files are deleted", "removed; its files are kept", (*console.Client).RemoveSite))
 }
@@ -290,7 +291,7 @@ func (p *app) siteListCommand() *cobra.Command {
 
 func siteRows(all []console.Site, now time.Time) [][]string {
 	rows := [][]string{{"SITE", "GUEST", "NEWEST COPY", "AGE", "STANDBY", "NOW"}}
-	for _, t := range all {
+	for _, t := range slices.DeleteFunc(slices.Clone(all), console.Site.Idle) {
 		name := "to " + t.Name
 		if t.From != nil {
 			name = "from " + t.Name

@@ -163,6 +163,8 @@ var commandLines = map[string]string{
 	"encryption rotate":     "--key-file testdata/recovery.txt --yes",
 	"encryption status":     "",
 	"site list":             "",
+	"site move":             "ehr --no-wait --yes",
+	"site test":             "ehr --no-wait",
 	"site remove":           "ehr",
 	"site revoke":           "ehr",
 	"site send":             "ehr --address b:1",

@@ -49,6 +49,8 @@ var clusterWaits = map[string]string{
 	"host-shutdown":         "this host's guests to move or shut down",
 	"image upload":          "{1} to be uploaded",
 	"member replace":        "the guests of {1} to move to {2}",
+	"site move":             "the guests to move to site {1}",
+	"site test":             "the test of site {1} to finish",
 	"site send":             "site {1} to respond",
 	"site takeover":         "the guests of site {1} to be restored and started",
 	"storage forget":        "host {1} to give up storage {2}",

@@ -12,7 +12,8 @@
 //   - Both sides keep their data in memory, within a limit beyond which only the view spills to a file. Nothing
 //     outlives the processes.
 //
-// A guest without a replica is forked from a Copy of its memory, for which it is paused.
+// A guest without a replica is forked from a Copy of its memory, for which it is paused. A site test boots forks from
+// standby disks (ServeDisks).
 //
 // A private mapping of the replica's memory would avoid the copy. But the fork would have to touch each page before the
 // replica may overwrite it, so the guest's output would wait for the fork's process in each epoch.

@@ -16,7 +16,6 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/cpuyield"
 	"github.com/pollux-ha/pollux/replica/store"
-	"github.com/pollux-ha/pollux/storage/blockfile"
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
@@ -195,12 +194,7 @@ func (o *Origin) answer() error {
 		if err != nil {
 			return err
 		}
-		if blockfile.IsZero(p) {
-			err = writeMessage(o.conn, msgZeros, nil)
-		} else {
-			err = writeMessage(o.conn, msgData, p)
-		}
-		if err != nil {
+		if writeData(o.conn, p) != nil {
 			return errGone
 		}
 	}
@@ -231,9 +225,8 @@ func (o *Origin) read(r request, buf []byte) ([]byte, error) {
 	if r == (request{Volume: trafficVolume, Bytes: trafficPiece}) && o.traffic != nil {
 		return o.traffic.take(buf[:trafficPiece]), nil
 	}
-	if sizes := o.sizes(); r.Volume >= uint32(len(sizes)) || r.Bytes > piece || r.Offset < 0 || r.Offset > sizes[r.Volume]-int64(r.Bytes) ||
-		r.Volume == memoryVolume && (r.Offset != o.copied.Load() || r.Bytes%unit != 0) {
-		return nil, fmt.Errorf("the fork asks for %d bytes at %d of volume %d, which it can't have", r.Bytes, r.Offset, r.Volume)
+	if !r.isWithin(o.sizes()) || r.Volume == memoryVolume && (r.Offset != o.copied.Load() || r.Bytes%unit != 0) {
+		return nil, r.refusal()
 	}
 	p := buf[:r.Bytes]
 	var err error

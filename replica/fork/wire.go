@@ -2,10 +2,12 @@ package fork
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // Snapshot is the state that a fork starts from, apart from memory and disks.
@@ -31,6 +33,14 @@ type request struct {
 	Offset        int64
 }
 
+func (r request) isWithin(sizes []int64) bool {
+	return r.Volume < uint32(len(sizes)) && r.Bytes <= piece && r.Offset >= 0 && r.Offset <= sizes[r.Volume]-int64(r.Bytes)
+}
+
+func (r request) refusal() error {
+	return fmt.Errorf("the fork asks for %d bytes at %d of volume %d, which it can't have", r.Bytes, r.Offset, r.Volume)
+}
+
 // header precedes each message from an origin.
 type header struct{ Kind, Bytes uint32 }
 
@@ -48,6 +58,14 @@ const (
 	// maxMessageBytes bounds what follows a header. A machine's state takes a few kB per vCPU.
 	maxMessageBytes = 64 << 20
 )
+
+// writeData answers a request.
+func writeData(w io.Writer, p []byte) error {
+	if blockfile.IsZero(p) {
+		return writeMessage(w, msgZeros, nil)
+	}
+	return writeMessage(w, msgData, p)
+}
 
 func writeMessage(w io.Writer, kind uint32, body []byte) error {
 	if err := binary.Write(w, binary.LittleEndian, header{kind, uint32(len(body))}); err != nil || len(body) == 0 {

@@ -140,7 +140,7 @@ func (e *exposition) incidents(all []console.Incident, guests []console.Guest) {
 			counts[[3]string{string(i.Severity()), string(i.Cause), i.Host}]++
 		}
 		for _, effect := range i.Effects {
-			if effect.Outcome == incident.Continued || effect.Outcome == incident.Restarted {
+			if effect.Outcome == incident.Continued || effect.Outcome == incident.Restarted || effect.Outcome == incident.FailedOver {
 				failovers[effect.Guest] = max(failovers[effect.Guest], effect.At.Unix())
 			}
 		}

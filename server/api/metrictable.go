@@ -33,6 +33,8 @@ var metricTable = []metric{
 	{"pollux_guest_export_room_used_ratio", gauge, []string{"guest"}, "Fraction of its buffer that a running disk export has used. At 1 it spills to disk."},
 	{"pollux_site_copy_timestamp_seconds", gauge, []string{"site", "direction", "guest"}, "Recovery point of the guest's newest complete site copy, sent or received."},
 	{"pollux_site_copy_overdue", gauge, []string{"site", "direction", "guest"}, "1 if the guest's site copy exceeds the site's maximum age, or has been missing for that long."},
+	{"pollux_site_standby_timestamp_seconds", gauge, []string{"site", "direction", "guest"}, "Recovery point of the guest's standby disks."},
+	{"pollux_site_standby_ready", gauge, []string{"site", "direction", "guest"}, "1 if a site failover could start the guest from its standby disks."},
 	{"pollux_guest_drill_state", gauge, []string{"guest", "state"}, "Always 1, with the state of the guest's last drill as a label."},
 	{"pollux_guest_drill_passed_timestamp_seconds", gauge, []string{"guest"}, "Time of the guest's last passed drill."},
 	{"pollux_guest_drill_answer_seconds", gauge, []string{"guest"}, "Time from the fork's start until the application responded, in the last passed drill."},

@@ -30,7 +30,8 @@ var guestReferences = []docstore.Reference{
 	{Kind: backupplan.PlanKind}, {Kind: backupplan.RecordKind}, {Kind: snapshotplan.PlanKind}, {Kind: snapshotplan.RecordKind},
 	{Kind: drill.PlanKind}, {Kind: drill.RecordKind}, {Kind: catalog.HoldKind}, {Kind: catalog.EncryptedKind},
 	{Kind: placement.RuleKind}, {Kind: placement.RuleKind, Path: []string{"rule", "apart"}},
-	{Kind: site.Kind, Path: []string{"to", "guests"}}, {Kind: notify.ReceiverKind, Path: []string{"guests"}},
+	{Kind: site.Kind, Path: []string{"to", "guests"}}, {Kind: site.Kind, Path: []string{"to", "guest_rpo_seconds"}},
+	{Kind: notify.ReceiverKind, Path: []string{"guests"}},
 }
 
 var RenameGuest = declare(Declaration{

@@ -118,6 +118,11 @@ func (s *Server) planFailover(r *http.Request, t *site.Site, m site.Mapping, fou
 		if err := s.adaptToSite(r, m, step, p); err != nil {
 			step.Error = err.Error()
 		}
+		if a, _ := s.d.Node().Guest(p.Guest); p.Spec == nil {
+			step.Spec = a.Spec
+		} else {
+			step.Spec = *p.Spec
+		}
 		step.Job, step.Begin = p.ID, func(ctx context.Context) error { return s.beginSiteRestore(ctx, *p) }
 	})
 	after, index := map[string][]string{}, map[string]int{}

@@ -74,8 +74,8 @@ var StopTask = declare(Declaration{
 	case t.Stop.Role == auth.Administrator:
 		err = requireRole(c.r, auth.Administrator, "stopping this task")
 	}
-	if err != nil || t.Lane == tasks.Steps || t.Lane == tasks.Replace || t.Lane == tasks.Import || t.Lane == tasks.Upload || t.Lane == tasks.Move {
-		return func() error { return c.d.StopTask(c.ctx, cmp.Or(t.Runner, t.Member), t.ID, c.operator) }, err
+	if err != nil || slices.Contains([]tasks.Lane{tasks.Steps, tasks.Replace, tasks.Import, tasks.Upload, tasks.Move, tasks.SiteTest}, t.Lane) {
+		return func() error { return c.d.StopTask(c.ctx, cmp.Or(t.Runner, t.Member, t.Host), t.ID, c.operator) }, err
 	}
 	// All other work is cancelled by an operation of its own.
 	move, moving := c.Places.Moving(t.Guest)

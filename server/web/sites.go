@@ -15,6 +15,7 @@ import (
 type otherSite struct {
 	console.Site
 	Offers []offer
+	Now    time.Time
 }
 
 // viewSites shows how much data the loss of a site would cost.
@@ -24,20 +25,26 @@ func viewSites(v *pageRequest) (*view, error) {
 		return nil, err
 	}
 	var shown []otherSite
-	old, twice := 0, false
+	old, unready, others, twice := 0, 0, 0, false
 	for _, t := range all {
-		shown = append(shown, otherSite{t, siteActions.offered(t, v.who, false)})
-		old += b2i(t.Empty)
+		if t.Idle() {
+			continue
+		}
+		shown = append(shown, otherSite{t, siteActions.offered(t, v.who, false), time.Now()})
+		old, others = old+b2i(t.Empty), others+b2i(t.ReturnOf == "")
 		for _, c := range t.Copies {
-			old, twice = old+b2i(c.Overdue), twice || c.TakenOver
+			old, twice = old+b2i(c.Overdue || c.Standby != nil && c.Standby.Behind), twice || c.TakenOver && !c.Moved
+			unready += b2i(c.Standby != nil && c.Standby.Problem != "" && t.TakenOver.IsZero())
 		}
 	}
-	o := &view{Heading: count(len(all), "other site", "other sites"), Lead: "A site failover loses everything a guest has written since its latest site copy.", Body: shown}
+	o := &view{Heading: count(others, "other site", "other sites"), Lead: "A site failover loses everything a guest has written since its standby disks were updated, or else since its latest site copy.", Body: shown}
 	switch {
 	case len(all) == 0:
 		o.Heading = "No other site is configured"
 	case twice:
 		o.Heading, o.Tone = "These guests have failed over to another site", toneCritical
+	case unready > 0:
+		o.Heading, o.Tone = count(unready, "guest", "guests")+" could not start in a site failover", toneWarning
 	case old > 0:
 		o.Heading, o.Tone = count(old, "site copy is outdated or missing", "site copies are outdated or missing"), toneWarning
 	}
@@ -61,35 +68,71 @@ var siteActions = actionSet[console.Site]{
 		return console.Site{}, cmp.Or[error](err, &console.Error{Code: codeNoPage})
 	},
 	actions: append(siteForms(), []action[console.Site]{
+		{ID: "test", Title: "Test site failover", checked: true, gone: true,
+			applies: func(t console.Site) bool {
+				return sendsCopiesHere(t) && t.From.Standby && t.TakenOver.IsZero() && !t.Test.Running()
+			},
+			Notice: "Boots the guests of %[1]s from their standby disks on an isolated network, and runs the probes of their drill schedules. Copies continue, and %[1]s is not affected.",
+			Fields: []field[console.Site]{{Name: "guests", Label: "Guests", Help: "Empty: all that a site failover would start"}},
+			call: bind(api.StartSiteTest, func(_ console.Site, q *formValues) console.SiteTestRequest {
+				return console.SiteTestRequest{Guests: q.list("guests")}
+			})},
+		{ID: "move", Title: "Move the guests there", Typed: true, checked: true, gone: true, applies: canMove, preview: movingGuests,
+			Notice: "Shuts the guests down, sends their last changes to %[1]s, and starts them there. No write is lost.",
+			call: bind(api.MoveToSite, func(_ console.Site, q *formValues) console.SiteMoveRequest {
+				return console.SiteMoveRequest{Confirm: q.Get("name")}
+			})},
+		{ID: "prepare", Title: "Prepare the move back", checked: true, gone: true, applies: func(t console.Site) bool { return t.Paused }, preview: movingGuests,
+			Notice: "Begins to send the guests' disks back on %[1]s. The guests keep running here.", call: bind(api.MoveToSite, func(console.Site, *formValues) console.SiteMoveRequest { return console.SiteMoveRequest{Prepare: true} })},
+		{ID: "cancel-move", Title: "Cancel the move", checked: true, gone: true, applies: func(t console.Site) bool { return t.Move.Active() },
+			Notice: "Gives up the move to %[1]s. Guests that it has stopped start here again.", call: bind(api.CancelSiteMove, noSiteFields)},
 		{ID: "takeover", Title: "Fail over to this site", Typed: true, checked: true, gone: true, applies: sendsCopiesHere, preview: lostSince, call: bind(api.TakeOverSite, failoverBody),
-			Notice: "Restores the guests of %[1]s from their latest site copies and starts them here. " +
+			Notice: "Starts the guests of %[1]s here, from their standby disks or their latest site copies. " +
 				"By typing its name you confirm that %[1]s is down and will stay down. Further copies from it are rejected.",
 			Fields: []field[console.Site]{
-				{Name: "bridges", Label: "Bridges", Help: "Comma-separated mappings from guest bridge to local bridge, such as lan=br0, or lan/20=br0/120 for one VLAN"},
+				{Name: "bridges", Label: "Bridges", Help: bridgesHelp + ", in addition to the site's settings"},
 				{Name: "guests", Label: "Guests", Help: "Empty: all guests that the site has not deleted"},
 				{Name: "accept_older", Label: "Allow an older site copy for", Help: "Comma-separated guests whose latest site copy is damaged"},
+				{Name: "before", Label: "Use site copies received before", Help: "After an attack, such as 2026-12-24T18:00:00+01:00. Empty: the latest data"},
+				{Name: "force", Label: "Fail over even if the site is still sending", Choices: []string{"no", "yes"}},
 			}},
-		{ID: "revoke", Title: "Revoke token", Typed: true, gone: true, applies: func(t console.Site) bool { return sendsCopiesHere(t) && !t.Revoked },
+		{ID: "revoke", Title: "Revoke token", Typed: true, gone: true, applies: func(t console.Site) bool { return retainsCopiesHere(t) && !t.Revoked },
 			Notice: "%[1]s can no longer upload site copies. Existing copies are kept and remain available for site failover.", call: bind(api.RevokeSite, noSiteFields)},
-		{ID: "remove", Title: "Remove", Typed: true, gone: true,
+		{ID: "remove", Title: "Remove", Typed: true, gone: true, applies: func(t console.Site) bool { return t.ReturnOf == "" },
 			Notice: "Stops sending site copies to %[1]s and receiving them from it. No files are deleted.", call: bind(api.RemoveSite, noSiteFields)},
 	}...),
 }
 
 func sendsCopiesHere(t console.Site) bool { return t.From != nil }
 
+func retainsCopiesHere(t console.Site) bool { return t.From != nil && t.ReturnOf == "" }
+
 func noSiteFields(console.Site, *formValues) console.SiteOrder { return console.SiteOrder{} }
 
 func failoverBody(_ console.Site, q *formValues) console.SiteTakeoverRequest {
-	bridges := map[string]string{}
-	for pair := range strings.SplitSeq(q.Get("bridges"), ",") {
-		if there, here, is := strings.Cut(pair, "="); is {
-			bridges[strings.TrimSpace(there)] = strings.TrimSpace(here)
-		} else if strings.TrimSpace(pair) != "" {
-			q.reject("bridges", "Invalid mapping %q: use the format lan=br0. Nothing was changed.", pair)
+	r := console.SiteTakeoverRequest{
+		Bridges: pairsOf(q, "bridges", "lan=br0"), Guests: q.list("guests"), AcceptOlder: q.list("accept_older"), Force: q.Get("force") == "yes", Confirm: q.Get("name"),
+	}
+	if text := q.text("before"); text != "" {
+		var err error
+		if r.Before, err = time.Parse(time.RFC3339, text); err != nil {
+			q.reject("before", "Invalid time %q: use the format 2026-12-24T18:00:00+01:00. Nothing was changed.", text)
 		}
 	}
-	return console.SiteTakeoverRequest{Bridges: bridges, Guests: q.list("guests"), AcceptOlder: q.list("accept_older"), Confirm: q.Get("name")}
+	return r
+}
+
+// canMove reports whether guests that run here have standby disks at a site, or can be sent back to it.
+func canMove(t console.Site) bool {
+	return t.To != nil && !t.Move.Active() && slices.ContainsFunc(t.Copies, func(c console.SiteCopy) bool { return !c.TakenOver && (c.Standby != nil || t.Paused) })
+}
+
+func movingGuests(answer json.RawMessage) string {
+	var m console.SiteMove
+	if json.Unmarshal(answer, &m) != nil {
+		return ""
+	}
+	return "These guests go to " + m.Address + ": " + strings.Join(m.Guests, ", ")
 }
 
 // lostSince describes the data that a site failover loses.

@@ -27,7 +27,7 @@ var clusterLayers = []struct{ name, packages string }{
 		placement/eligibility placement/replicamove site`},
 	{"the resources of this host", `backup/backupstore backup/backupstore/backupstoretest backup/snapshotstore drill/probes failover/netreplay
 		failover/stonith host/disks host/diskusage host/memguard host/qga host/sensors host/supervisor
-		host/supervisor/process host/supervisor/reconcile host/support host/taps images/imagestore`},
+		host/supervisor/process host/supervisor/reconcile host/support host/taps images/imagestore site/rehearsal site/standby`},
 	{"exchange with other members", `availability/observer backup/keyring events/history metrics/collector net/discovery net/pathmtu peers
 		placement/quarantine`},
 	{"operations on guests", `backup/backupjobs backup/catalog backup/diskjobs backup/exports drill/drillrunner failover/evacuation guests

@@ -28,6 +28,11 @@ func sites(all []site.Status) (found []alarms.Alarm) {
 				fmt.Sprintf("guests booted without a reply from the site %s: if it has taken them over, they run twice", t.Name),
 				"check `pollux site list` at that site, and restore the link or the token"))
 		}
+		if t.TestProblem != "" {
+			found = append(found, raise(alarms.Alarm{Code: alarms.SiteUntested, Subject: t.Name},
+				fmt.Sprintf("the scheduled tests of the site %s do not pass: %s", t.Name, textfmt.Text(t.TestProblem)),
+				fmt.Sprintf("fix the cause, then run `pollux site test %s`", textfmt.Shell(t.Name))))
+		}
 		if t.Empty {
 			found = append(found, raise(alarms.Alarm{Code: alarms.SiteCopyOld, Subject: t.Name}, "there is no copy of any guest "+where, remedy))
 		}

@@ -67,6 +67,8 @@ type Deps struct {
 	Responds func(member string) bool
 	// InMaintenance reports whether a host is in maintenance.
 	InMaintenance func(host string) bool
+	// SiteOutage returns a guest's downtime in its last site failover, once that has ended. It may be nil.
+	SiteOutage func(guest string) (site string, since, until time.Time)
 	// Objectives returns the guests' objectives by name.
 	Objectives func() map[string]availability.Objective
 	// Others returns the other members, and Ask queries one of them.
@@ -98,9 +100,10 @@ type Availability struct {
 	// The following fields belong to the sampling goroutine.
 	number        uint64 // of the last batch
 	last          map[string]availability.Observation
-	lastWall      time.Time     // wall time of the last sample
-	lastBoot      time.Duration // time since boot of the last sample
-	lastHeartbeat time.Duration // time since boot of the last heartbeat
+	outages       map[string]time.Time // the end of each guest's last recorded SiteOutage
+	lastWall      time.Time            // wall time of the last sample
+	lastBoot      time.Duration        // time since boot of the last sample
+	lastHeartbeat time.Duration        // time since boot of the last heartbeat
 	changes       *throttle.Limiter
 }
 
@@ -122,7 +125,8 @@ type batch struct {
 func New(p Deps) *Availability {
 	c := &Availability{
 		Deps: p, store: store{dir: p.Dir}, changed: make(chan struct{}, 1), reading: make(chan struct{}, 1), queue: make(chan batch, maxQueuedBatches),
-		written: make(chan struct{}), last: map[string]availability.Observation{}, changes: throttle.New(entriesPerSecond, entriesBurst, maxGuests),
+		written: make(chan struct{}), last: map[string]availability.Observation{}, outages: map[string]time.Time{},
+		changes: throttle.New(entriesPerSecond, entriesBurst, maxGuests),
 	}
 	c.cache.init()
 	return c
@@ -170,6 +174,18 @@ func shouldRun(a *raftstate.Assignment) bool {
 	return a.Mode != raftstate.Stopped || a.Desired == raftstate.DesiredRunning || a.Halted != ""
 }
 
+// siteOutage returns a guest's downtime in a site failover once. Recording it again after a restart is harmless.
+func (c *Availability) siteOutage(guest string, now time.Time) (_ availability.Observation, isNew bool) {
+	if c.SiteOutage == nil {
+		return availability.Observation{}, false
+	}
+	site, since, until := c.SiteOutage(guest)
+	if isNew = now.Sub(until) < 2*idleInterval && !c.outages[guest].Equal(until); isNew {
+		c.outages[guest] = until
+	}
+	return availability.SiteOutage(guest, site, since, until), isNew
+}
+
 // sample queues the changes since the last sample. It reports whether any guest is meant to run.
 func (c *Availability) sample(ctx context.Context, end bool) bool {
 	guests := slices.DeleteFunc(slices.Collect(c.Followed()), (*raftstate.Assignment).IsTrial)
@@ -199,7 +215,9 @@ func (c *Availability) sample(ctx context.Context, end bool) bool {
 		before, known := c.last[a.Guest]
 		l := availability.Observe(*a, h, c.Host, majority, c.Responds, before).WithMaintenance(*a, c.InMaintenance).KeepMaintenance(before)
 		l.At = now
-		if known && (l.Same(before) || !l.Worse(before) && c.changes.Take(a.Guest, now) > 0) {
+		if outage, isNew := c.siteOutage(a.Guest, now); isNew {
+			b.entries = append(b.entries, availability.Entry{Observation: &outage})
+		} else if known && (l.Same(before) || !l.Worse(before) && c.changes.Take(a.Guest, now) > 0) {
 			continue
 		}
 		c.last[a.Guest] = l
@@ -210,6 +228,7 @@ func (c *Availability) sample(ctx context.Context, end bool) bool {
 			continue
 		}
 		delete(c.last, guest)
+		delete(c.outages, guest)
 		if c.Exists(guest) {
 			b.entries = append(b.entries, availability.Entry{Observation: new(availability.EndOfObservation(guest, now))})
 		} else if l.State != availability.Stopped || l.Code != "" { // it was stopped and deleted since the last sample

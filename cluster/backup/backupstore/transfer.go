@@ -245,10 +245,7 @@ var errOffset = errors.New("the data does not continue at the expected offset")
 
 // Append durably stores the next bytes of an image. It accepts only missing data, in order.
 func (f Folders) Append(d *Transfer, sum string, at int64, data []byte) error {
-	k := 0
-	for k < len(d.Have) && (d.Images[k].Sum != sum || d.Have[k] == d.Images[k].Bytes) { // images with equal sums arrive one after the other
-		k++
-	}
+	k := d.incomplete(sum)
 	if k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
 		return errOffset
 	}
@@ -263,6 +260,20 @@ func (f Folders) Append(d *Transfer, sum string, at int64, data []byte) error {
 		d.Have[k] += int64(len(data))
 	}
 	return cause(err)
+}
+
+// incomplete returns the index of the image that gets the data for a checksum, or len(d.Have).
+func (d *Transfer) incomplete(sum string) (k int) {
+	for k < len(d.Have) && (d.Images[k].Sum != sum || d.Have[k] == d.Images[k].Bytes) { // images with equal sums arrive one after the other
+		k++
+	}
+	return k
+}
+
+// IsAhead reports whether Append needs other data before that at an offset.
+func (d *Transfer) IsAhead(sum string, at int64) bool {
+	k := d.incomplete(sum)
+	return k < len(d.Have) && at > d.Have[k] && at < d.Images[k].Bytes
 }
 
 // Inspect verifies a fully received transfer. If it returns ErrDamaged, the received data has been discarded.

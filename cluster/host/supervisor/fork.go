@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
 	"github.com/pollux-ha/pollux/cluster/ipc"
@@ -32,4 +33,11 @@ func (h *Host) Fork(a raftstate.Assignment, c ipc.ForkConfig) (*process.Fork, er
 	}
 	c.BootFiles = h.bootFiles(a)
 	return h.processes.Fork(p, c, a.Spec)
+}
+
+// BootFork starts a fork that boots from the disks of a guest which need not exist in this cluster.
+func (h *Host) BootFork(guest string, s raftstate.Spec, c ipc.ForkConfig, peer process.Peer, disks []*io.SectionReader) (*process.Fork, error) {
+	c.Process = ipc.ProcessConfig{Guest: guest, Cluster: h.cluster, Spec: s, Firmware: ipc.FirmwareImage(h.Config.Firmware)}
+	c.BootFiles = h.bootFiles(raftstate.Assignment{Guest: guest, Spec: s})
+	return h.processes.BootFork(c, peer, disks)
 }

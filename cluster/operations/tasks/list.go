@@ -43,7 +43,7 @@ type entry struct {
 
 // isBackground reports whether a lane's work only starts when its request has been answered.
 func isBackground(lane Lane) bool {
-	return slices.Contains([]Lane{Disks, Backup, Drill, Export, Dump, Import, SiteFailover}, lane)
+	return slices.Contains([]Lane{Disks, Backup, Drill, Export, Dump, Import, SiteFailover, SiteTest}, lane)
 }
 
 // list holds the tasks that are being assembled.

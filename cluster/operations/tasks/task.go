@@ -93,6 +93,7 @@ const (
 	Replace       Lane = "replace" // a member
 	SiteCopy      Lane = "site-copy"
 	SiteFailover  Lane = "site-takeover"
+	SiteTest      Lane = "site-test"
 	Failover      Lane = "failover"
 	Plug          Lane = "plug" // disks and NICs of a running guest
 )
@@ -104,6 +105,7 @@ var stops = map[Lane]Stop{
 	Backup:        {"This backup is cancelled. Earlier backups are kept", roleFor("backup-stop")},
 	PlannedBackup: {"This backup is cancelled and not retried before its next scheduled time. Earlier backups are kept", roleFor("backup-stop")},
 	Drill:         {"The drill is aborted. The guest is not affected", roleFor("stop-drill")},
+	SiteTest:      {"The site test is aborted. The standby disks are not affected", roleFor("test-site")},
 	Export:        {"The program that reads the disks is disconnected", roleFor("export-stop")},
 	Import:        {"The converted disks are discarded, and no guest is created", roleFor("import-image")},
 	Upload:        {"The data received so far is discarded", roleFor("upload-image")},

@@ -47,9 +47,16 @@ func (t *Table) move(kind, from, to string, index uint64) {
 	}
 }
 
-// replaceIn returns body with a name replaced in the list at path, or nil if it is not there.
+// replaceIn returns body with a name replaced in the list or among the keys at path, or nil if it is not there.
 func replaceIn(body json.RawMessage, path []string, from, to string) (next json.RawMessage) {
 	if len(path) == 0 {
+		var byName map[string]json.RawMessage
+		if json.Unmarshal(body, &byName) == nil && byName[from] != nil {
+			byName[to] = byName[from]
+			delete(byName, from)
+			next, _ = json.Marshal(byName) // its values were just decoded
+			return next
+		}
 		var names []string
 		if json.Unmarshal(body, &names) != nil || !slices.Contains(names, from) {
 			return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/cluster/site/standby"
 	"github.com/pollux-ha/pollux/internal/errdefs"
@@ -43,6 +44,8 @@ type Step struct {
 	Begin func(context.Context) error
 	// Obstacle is why the guest may not run although it can be restored. Only a site failover goes ahead despite it.
 	Obstacle string
+	// Spec is what the guest has after the failover.
+	Spec raftstate.Spec
 
 	before    time.Time // the limit with which its copy was selected
 	standbyID string
@@ -234,6 +237,7 @@ func (s *Sites) Failover(ctx context.Context, t site.Site, steps []Step, operato
 	if busy {
 		return errdefs.Errorf("a failover of site %s is already in progress", t.Name)
 	}
+	s.stopTest()
 	lastContact := s.LastContact(&t)
 	t, err := s.takeOver(ctx, t, lost, operator)
 	if err != nil {
@@ -344,11 +348,19 @@ func (s *Sites) finishArrival(ctx context.Context, t *site.Site, guest string) e
 			return err
 		}
 	}
-	err := s.update(ctx, t, guest, func(r *site.Record) { r.Arriving, r.Taken = nil, cmp.Or(t.TakenOver, time.Now().UTC()) })
-	if err == nil && s.record(t, guest).Arriving == nil {
-		s.note(t, guest, "taken-over", map[string]any{
-			"lost_since": r.Arriving.LostSince, "down_since": r.Arriving.DownSince, "starts": r.Arriving.Starts, "taken_over_at": t.TakenOver, "planned": t.Move != "",
-		})
+	arrived, planned := *r.Arriving, t.Move != ""
+	err := s.update(ctx, t, guest, func(r *site.Record) {
+		if r.Arriving, r.Taken, r.LostSince = nil, cmp.Or(t.TakenOver, time.Now().UTC()), arrived.LostSince; arrived.Starts && !planned {
+			r.Outage = &site.Outage{Since: arrived.DownSince}
+		}
+	})
+	switch {
+	case err != nil || s.record(t, guest).Arriving != nil:
+	case planned:
+		s.note(t, guest, "moved-in", map[string]any{"down_since": arrived.DownSince})
+	default:
+		s.note(t, guest, "taken-over", map[string]any{"lost_since": arrived.LostSince})
+		s.noteFailedOver(t, guest, arrived)
 	}
 	return err
 }

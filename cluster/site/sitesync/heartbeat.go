@@ -172,6 +172,7 @@ func (h *heartbeat) recordClaim(ctx context.Context, answer Answer) error {
 			if taken = answer.Covers(a.Guest, *r) && h.covers(h.to, a); taken && !r.TakenOver && !planned {
 				r.Error = textfmt.Short(refusedError{Answer: Answer{Refused: answer.Reason()}}.Error(), maxErrorLength)
 				h.note(h.to, a.Guest, "failed", map[string]any{"error": r.Error, "taken_over_at": answer.TakenOverAt})
+				h.noteTakenOver(a.Guest, *r, answer)
 			} else if r.TakenOver && !taken {
 				r.Error = ""
 			}
@@ -237,7 +238,7 @@ func (s *Sites) Heartbeat(ctx context.Context, t *site.Site, g Greeting) Answer 
 	}
 	if a.Holds = s.holds(t); t.Secret != "" {
 		s.noteGreeting(t, g)
-		a.Report = s.ownReport(t)
+		a.Report, a.LostSince = s.ownReport(t), s.lostSince(t)
 	}
 	if a.Refused != "" {
 		return a

@@ -140,14 +140,13 @@ func (l *client) call(ctx context.Context, path string, request any) (a Answer, 
 	return a, err
 }
 
-// postData sends a parallel request, for which the caller holds a slot, and adapts the size of the next ones.
+// postData sends a parallel request, for which the caller has paced itself and holds a slot, and adapts the size of the next ones.
 func (l *client) postData(ctx context.Context, path string, body []byte) (Answer, error) {
-	l.pace(ctx, len(body))
 	began, size := time.Now(), l.chunkBytes.Load()
 	a, err := l.post(ctx, path, body)
 	if took := time.Since(began); took > slowRequest {
 		l.chunkBytes.CompareAndSwap(size, max(size/2, cbt.BlockBytes))
-	} else if took < fastRequest && err == nil && int64(len(body)) >= size/2 {
+	} else if err == nil && took*time.Duration(size) < fastRequest*time.Duration(len(body)) { // even if the next one does not compress
 		l.chunkBytes.CompareAndSwap(size, min(2*size, MaxChunkBytes))
 	}
 	return a, err

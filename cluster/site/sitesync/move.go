@@ -73,7 +73,11 @@ func (s *Sites) changeMove(ctx context.Context, t *site.Site, seen site.Move, ch
 		m.Waiting = ""
 	}
 	if err = s.deps.Node.Post(ctx, d, m, ""); err == nil && m.Phase != before.Phase {
-		s.note(t, "", "move "+string(m.Phase), map[string]any{"id": m.ID, "error": m.Error})
+		detail := map[string]any{"id": m.ID, "phase": string(m.Phase)}
+		if m.Error != "" {
+			detail["error"] = m.Error
+		}
+		s.note(t, "", "move", detail)
 	}
 	return err
 }

@@ -35,6 +35,9 @@ func (s *Sites) AnswerMove(ctx context.Context, t *site.Site, q MoveRequest) Ans
 	if a := Greet(&now); a.Refused != "" && !accepted {
 		return a
 	}
+	if !q.Check {
+		s.stopTest()
+	}
 	steps, waiting, err := s.planMove(ctx, &now, q, accepted, operator)
 	switch {
 	case q.Check && err == nil:
@@ -97,6 +100,9 @@ func (s *Sites) planMove(ctx context.Context, t *site.Site, q MoveRequest, accep
 	}
 	steps = operator.PlanFailover(ctx, t, t.From.Mapping, steps, "site "+t.Name)
 	for _, step := range steps {
+		if s.Testing() { // its memory will be free
+			step.Obstacle = ""
+		}
 		if why := cmp.Or(step.Error, step.Obstacle); why != "" && !accepted {
 			return nil, "", fmt.Errorf("%s could not start there: %s", step.Guest, why)
 		}

@@ -48,6 +48,8 @@ type Answer struct {
 	Seeded bool   `json:"seeded,omitempty"`
 	Made   int64  `json:"made,omitempty"`
 	Lacks  []bool `json:"lacks,omitempty"`
+	// Parallel is true if the receiver puts the parts of an image in order.
+	Parallel bool `json:"parallel,omitempty"`
 	// Encrypts is true if the receiver stores copies encrypted.
 	Encrypts bool `json:"encrypts,omitempty"`
 	// Versions has the site.Version of each guest of a Greeting, and Points are those that its List asks for.
@@ -58,6 +60,8 @@ type Answer struct {
 	Damaged bool   `json:"damaged,omitempty"`
 	site.Claim
 	Report site.Report `json:"report,omitzero"`
+	// LostSince has, for each guest that has failed over, the time of its copy.
+	LostSince map[string]time.Time `json:"lost_since,omitempty"`
 	// Begun answers a BeginRequest, Sums a SumsRequest, and Standby a CommitRequest.
 	Begun   standby.Begun `json:"begun,omitzero"`
 	Sums    [][]byte      `json:"sums,omitempty"`
@@ -100,6 +104,8 @@ type incoming struct {
 	*backupstore.Transfer
 	seeds  map[string][]seed // by the checksums of its images
 	active time.Time         // of the last request
+	// advanced is closed and replaced when data has been appended.
+	advanced chan struct{}
 }
 
 func (s *Sites) receiver(name string) *receiver {
@@ -277,7 +283,7 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Manifest)
 		return refused(err)
 	}
 	seeded := d.expected[p.Guest] != nil && len(d.expected[p.Guest].seeds) > 0
-	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded, Encrypts: s.deps.Keyring.Keys().Enabled()}
+	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded, Parallel: true, Encrypts: s.deps.Keyring.Keys().Enabled()}
 }
 
 // recordRefusal shows the operators of this site why a copy does not arrive.
@@ -325,7 +331,7 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *receiver, p backups
 	}
 	if err == nil && next.Missing() > 0 {
 		if err = s.checkQuota(t, d, next.Missing()+d.reserved()); err == nil {
-			d.expected[p.Guest] = &incoming{next, s.seeds(t, p), time.Now()}
+			d.expected[p.Guest] = &incoming{next, s.seeds(t, p), time.Now(), make(chan struct{})}
 		}
 	}
 	return next, err
@@ -391,11 +397,26 @@ func (s *Sites) checkSpace(t *site.Site, bytes int64) error {
 	return budget.CheckFits(uint64(bytes))
 }
 
-// Put stores the next bytes of an offered image.
+// Put stores bytes of an offered image. If earlier ones are missing, it waits for their requests.
 func (s *Sites) Put(ctx context.Context, t *site.Site, guest, sum string, at int64, data []byte) Answer {
-	return s.put(ctx, t, guest, func(d *receiver, next *incoming) (Answer, error) {
-		return Answer{}, s.append(t, d, next, sum, at, data)
-	})
+	for {
+		var advanced chan struct{}
+		a := s.put(ctx, t, guest, func(d *receiver, next *incoming) (Answer, error) {
+			if next.IsAhead(sum, at) {
+				advanced = next.advanced
+				return Answer{Busy: true}, nil
+			}
+			return Answer{}, s.append(t, d, next, sum, at, data)
+		})
+		if advanced == nil {
+			return a
+		}
+		select {
+		case <-advanced:
+		case <-time.After(lockTimeout):
+			return a
+		}
+	}
 }
 
 // PutDelta applies a delta for the next bytes of an offered image.
@@ -431,6 +452,7 @@ func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*re
 	a, err := do(d, next)
 	if err != nil {
 		delete(d.expected, guest) // the next offer checks the files again
+		close(next.advanced)
 		return refused(err)
 	}
 	return a
@@ -450,6 +472,8 @@ func (s *Sites) append(t *site.Site, d *receiver, next *incoming, sum string, at
 	})
 	if err == nil {
 		d.used += int64(len(data))
+		close(next.advanced)
+		next.advanced = make(chan struct{})
 	}
 	return err
 }

@@ -96,7 +96,7 @@ func (l *client) hostsMostGuests() bool {
 }
 
 // changeLink posts a change that follows from the other site's state. It fails if the link was changed meanwhile.
-func (s *Sites) changeLink(ctx context.Context, t *site.Site, outcome string) error {
+func (s *Sites) changeLink(ctx context.Context, t *site.Site, change string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	old := s.deps.Node.Document(site.Kind, t.Name)
@@ -104,7 +104,7 @@ func (s *Sites) changeLink(ctx context.Context, t *site.Site, outcome string) er
 	if err := s.deps.Node.Post(ctx, old, t, ""); err != nil {
 		return err
 	}
-	s.note(t, "", outcome, map[string]any{"settings": t.Settings})
+	s.note(t, "", "link", map[string]any{"change": change, "settings": t.Settings})
 	return nil
 }
 
@@ -137,7 +137,7 @@ func (s *Sites) noteOffer(ctx context.Context, from *site.Site, o ReturnOffer) e
 	if _, invalid := parseCredential(o.Token); invalid != nil || to.Complete() != nil {
 		return errors.New("the offer to send the guests back is invalid")
 	}
-	return s.changeLink(ctx, &to, "offered")
+	return s.changeLink(ctx, &to, "recorded")
 }
 
 // pauseReturn pauses or resumes the return link of a site that has been taken over.

@@ -108,6 +108,9 @@ func (l *client) fail(ctx context.Context, guest string, b *backupplan.Backup, w
 		if r.Error == "" || refusal.Covers(guest, *r) && !r.TakenOver {
 			l.note(l.to, guest, "failed", map[string]any{"error": text})
 		}
+		if refusal.Covers(guest, *r) && !r.TakenOver {
+			l.noteTakenOver(guest, *r, refusal.Answer)
+		}
 		r.Error, r.TakenOver = text, r.TakenOver || refusal.Covers(guest, *r)
 		if damaged {
 			r.Done, r.Base = b.At, nil
@@ -256,87 +259,6 @@ func (l *client) arrived(ctx context.Context, b *backupplan.Backup, number int, 
 			r.Sending, r.Done = nil, b.At
 		}
 	})
-}
-
-// upload sends what the site lacks of a backup, until it has everything or reports that it is busy.
-func (l *client) upload(ctx context.Context, task *operations.Task, from images, b *backupplan.Backup, p backupstore.Manifest, offered Answer) error {
-	var done, all int64
-	have := offered.Have
-	for k, i := range p.Images {
-		if len(have) != len(p.Images) || have[k] < 0 || have[k] > i.Bytes {
-			return errors.New("the other site requests data that the backup does not contain")
-		}
-		done, all = done+have[k], all+i.Bytes
-	}
-	var lastReport time.Time
-	for k, i := range p.Images {
-		next := l.rawSender(from, p, i)
-		if offered.Seeded {
-			next = l.deltaSender(from, p, i)
-		}
-		for at := have[k]; at < i.Bytes; {
-			if !l.mine(p.Guest, b) {
-				return errNotMine
-			}
-			if err := l.checkEncrypts(offered); err != nil {
-				return err
-			}
-			a, err := next(ctx, at, int(min(cmp.Or(l.rate()/chunksPerSecond, MaxChunkBytes), MaxChunkBytes)))
-			if err != nil || a.Busy {
-				return err
-			}
-			at, done = at+a.Made, done+a.Made
-			task.Progress(done, all, fmt.Sprintf("sending backup %d of %s", p.Number, p.Guest))
-			if time.Since(lastReport) > progressInterval {
-				// Without a quorum the progress is not published, but the transfer continues.
-				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error = b, done, all, "" })
-				lastReport = time.Now()
-			}
-		}
-	}
-	return nil
-}
-
-// chunkSender sends up to limit bytes of an image, of which the site has at. Made in the answer is how many more it
-// then has.
-type chunkSender func(ctx context.Context, at int64, limit int) (Answer, error)
-
-// rawSender sends all of an image.
-func (l *client) rawSender(from images, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
-	return func(ctx context.Context, at int64, limit int) (Answer, error) {
-		data := make([]byte, min(int64(limit), i.Bytes-at))
-		if err := from.Read(i, data, at); backupstore.IsUnreadable(err) {
-			return Answer{}, err
-		} else if err != nil {
-			return Answer{}, fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
-		}
-		a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data)
-		a.Made = int64(len(data))
-		return a, err
-	}
-}
-
-// deltaSender sends only the clusters of an image that the site does not already have.
-func (l *client) deltaSender(from images, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
-	var encoder *backupstore.DeltaEncoder
-	return func(ctx context.Context, at int64, limit int) (a Answer, err error) {
-		if encoder == nil {
-			encoder, err = from.NewDeltaEncoder(i, at)
-		}
-		var r backupstore.Delta
-		if err == nil {
-			r, err = encoder.Next(min(limit, MaxChunkBytes-backupstore.DeltaHeaderBytes))
-		}
-		if backupstore.IsUnreadable(err) {
-			return a, err
-		} else if err != nil {
-			return a, fmt.Errorf("%w: %w", errGone, err)
-		}
-		if a, err = l.ask(ctx, fmt.Sprintf("sums/%s/%s/%d", p.Guest, i.Sum, at), r.Encode()); err != nil || a.Busy {
-			return a, err
-		}
-		return a, encoder.Advance(r, a.Made, a.Lacks)
-	}
 }
 
 // checkEncrypts refuses a receiver that would store this cluster's data in plaintext. Images travel decrypted, inside TLS.

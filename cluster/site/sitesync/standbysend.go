@@ -195,6 +195,7 @@ func (u *update) flush() error {
 		defer func() { <-u.l.slots }()
 		body := batchEncoder().EncodeAll(batch[:used], make([]byte, 0, used+used/64))
 		buffers.Put(batch)
+		u.l.pace(u.ctx, len(body))
 		if _, err := u.l.postData(u.ctx, fmt.Sprintf("standby/blocks/%s/%s", u.guest, u.id), body); err != nil {
 			u.fail(err)
 		}

@@ -43,7 +43,7 @@ func (s *Sites) tend(ctx context.Context, t *site.Site) {
 	}
 	d.standbyBytes.Store(bytes)
 	d.loaded.Store(true)
-	if t.From.Standby && t.TakenOver.IsZero() {
+	if t.From.Standby && t.TakenOver.IsZero() && !s.Testing() { // a test takes memory that a failover would have
 		s.checkReadiness(ctx, t, guests)
 	}
 	if err != nil && ctx.Err() == nil {

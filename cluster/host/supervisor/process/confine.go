@@ -32,8 +32,12 @@ const processNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWIPC | unix.CLONE_NEWU
 // the group shared by all guests.
 const guestUsers = 1 << 16
 
-// forkUser is the last ID of the range. It is reserved for the one fork that a host runs at a time.
-const forkUser = guestUsers - 1
+// The last IDs of the range are reserved: forkUser for the one drill that a host runs at a time, and those from
+// firstPeerUser on for the guests of a site test.
+const (
+	forkUser      = guestUsers - 1
+	firstPeerUser = forkUser - 255
+)
 
 // certificates lists the files of pki/ that a process needs, in the order in which they are replaced, so that a reader
 // of a new certificate finds its key already in place.
@@ -63,12 +67,20 @@ func (c *confiner) confine(p *ipc.ProcessConfig) error {
 	if err := c.checkGuestDir(dir); err != nil {
 		return err
 	}
-	p.Confine.Root = filepath.Join(c.cfg.ProcessDir(), "root")
-	if err := os.MkdirAll(p.Confine.Root, 0o700); err != nil {
-		return fmt.Errorf("create the sandbox's root directory: %w", err)
+	if p.Confine.Root, err = c.root(); err != nil {
+		return err
 	}
 	p.PKI = c.certificateDir()
 	return c.copyCertificates()
+}
+
+// root returns the directory on which a process mounts its sandbox.
+func (c *confiner) root() (string, error) {
+	dir := filepath.Join(c.cfg.ProcessDir(), "root")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", fmt.Errorf("create the sandbox's root directory: %w", err)
+	}
+	return dir, nil
 }
 
 func (c *confiner) certificateDir() string { return filepath.Join(c.cfg.RunDir, "certificates") }
@@ -78,7 +90,7 @@ func (c *confiner) user(dir string) (uint32, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first := c.cfg.DataPlane.FirstUser
-	ours := func(gid uint32) bool { return gid > first && gid-first < forkUser }
+	ours := func(gid uint32) bool { return gid > first && gid-first < firstPeerUser }
 	if gid, err := disks.Group(dir); err != nil {
 		return 0, fmt.Errorf("inspect the guest's directory: %w", err)
 	} else if ours(gid) {

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/replica/fork"
 )
 
 // ErrNoFork means that a process can't be forked. Such processes exist before level 3.
@@ -65,18 +66,55 @@ func (h *Host) Fork(of *Process, c ipc.ForkConfig, now raftstate.Spec) (*Fork, e
 		return nil, err
 	}
 	defer socket.Close()
-	f, err := startFork(of.argv, c, socket, of.log)
+	f, err := startFork(of.argv, c, of.log, socket)
 	if err != nil {
 		origin.Close()
-		return nil, fmt.Errorf("start the fork's process in a network namespace of its own: %w", err)
+		return nil, err
 	}
 	of.sendWithSocket(ipc.Command{Kind: ipc.CommandFork, Fork: &c.Limits}, origin)
 	return f, nil
 }
 
-func startFork(argv []string, c ipc.ForkConfig, socket *os.File, log *zap.Logger) (*Fork, error) {
+// Peer places a fork in a network that it shares with others.
+type Peer struct {
+	Number  int      // unique among them, from 0 to 254
+	Network *os.File // the namespace
+}
+
+// BootFork starts a fork that boots from disks, which this process serves. c.Process must have the guest's name, spec
+// and firmware. The caller must call Close.
+func (h *Host) BootFork(c ipc.ForkConfig, peer Peer, disks []*io.SectionReader) (f *Fork, err error) {
+	p, settings := &c.Process, h.cfg.DataPlane
+	p.NetNS, p.Confine = ipc.ForkNetwork, ipc.Confinement{Mode: settings.Confine, Without: settings.Without}
+	for i := range p.Spec.Nets {
+		p.Taps = append(p.Taps, fmt.Sprintf("g%d-%s", peer.Number, ipc.ForkTap(i)))
+	}
+	if !p.Confine.Off() {
+		p.Confine.User, p.Confine.Strict = settings.FirstUser+firstPeerUser+uint32(peer.Number), settings.Strict
+		if p.Confine.Root, err = h.confiner.root(); err != nil {
+			return nil, err
+		}
+	}
+	origin, socket, err := socketPair()
+	if err != nil {
+		return nil, err
+	}
+	defer socket.Close()
+	if f, err = startFork(dataPlaneArgv(h.cfg), c, h.log.With(zap.String("guest", p.Guest)), socket, peer.Network); err != nil {
+		origin.Close()
+		return nil, err
+	}
+	go func() {
+		defer origin.Close()
+		_ = fork.ServeDisks(origin, disks) // the fork reports it
+	}()
+	return f, nil
+}
+
+// startFork passes files from the descriptor ipc.ForkSocket on.
+func startFork(argv []string, c ipc.ForkConfig, log *zap.Logger, files ...*os.File) (*Fork, error) {
 	cmd := exec.Command(argv[0], append(slices.Clone(argv[1:]), ipc.ForkSubcommand)...)
-	cmd.ExtraFiles = []*os.File{socket}
+	cmd.ExtraFiles = files
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET}
 	if c.Process.Confine.Root != "" {
 		cmd.SysProcAttr.Unshareflags = processNamespaces
@@ -91,7 +129,7 @@ func startFork(argv []string, c ipc.ForkConfig, socket *os.File, log *zap.Logger
 	}
 	cmd.Stderr = cmd.Stdout
 	if err := cmd.Start(); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("start the fork's process in a network namespace of its own: %w", err)
 	}
 	f := &Fork{cmd: cmd, stdin: in, started: make(chan struct{}), exited: make(chan struct{})}
 	f.Network, err = os.Open(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)) // the PID can't be reused before Wait

@@ -54,9 +54,19 @@ func (s *Site) WithPast(now time.Time) *Site {
 		},
 	})
 	s.Set("/sites", []M{
-		{"name": "north", "from": M{"host": "b", "directory": "/srv/sites"}, "copies": []M{{"guest": "lab", "time": now.Add(-40 * time.Hour), "overdue": true}}},
-		{"name": "south", "to": M{"address": "10.78.1.1:7702"}, "copies": []M{{"guest": "ehr-db", "time": now.Add(-time.Hour), "sending": true, "bytes": 1, "of_bytes": 4}}},
-	}).Set("/sites/north/takeover", M{"guests": []M{{"guest": "lab", "time": "2026-12-03T02:14:00Z"}}})
+		{
+			"name": "north", "from": M{"host": "b", "directory": "/srv/sites", "standby": true, "bridges": M{"lan": "br0"}, "tests": M{"schedule": "sun 03:30"}},
+			"copies": []M{{"guest": "lab", "time": now.Add(-40 * time.Hour), "overdue": true}},
+			"test":   M{"began": now.Add(-time.Hour), "ended": now, "state": "passed", "guests": []M{{"guest": "lab", "state": "passed", "probes": 2, "answer_seconds": 41.5}}},
+		},
+		{"name": "south", "to": M{"address": "10.78.1.1:7702", "rpo_seconds": 15, "guest_rpo_seconds": M{"pacs": 0}}, "copies": []M{
+			{"guest": "ehr-db", "time": now.Add(-time.Hour), "sending": true, "bytes": 1, "of_bytes": 4, "standby": M{"id": "1", "time": now.Add(-4 * time.Second)}},
+		}},
+		{"name": "west-return", "return_of": "west", "paused": true, "to": M{"address": "10.79.1.1:7702"}, "copies": []M{{"guest": "ris"}}},
+		{"name": "east", "to": M{"address": "10.80.1.1:7702"}, "move": M{"began": now, "phase": "syncing", "waiting": "sending the changes of pacs"}, "copies": []M{{"guest": "pacs"}}},
+	}).Set("/sites/south/move", M{"guests": []string{"ehr-db"}, "address": "10.78.1.1:7702"}).Set("/sites/north/test", M{"link": "north"}).
+		Set("/sites/west-return/move", M{"guests": []string{"ris"}, "address": "10.79.1.1:7702"}).Set("/sites/east/move", []M{}).
+		Set("/sites/north/takeover", M{"guests": []M{{"guest": "lab", "time": "2026-12-03T02:14:00Z"}}})
 	return s.Set("/history", History(M{},
 		event(4101, 22*time.Minute, "fault", "ehr-web", "", M{"reason": "a is not responding"}),
 		event(4102, 22*time.Minute, "takeover", "ehr-web", "", M{"epoch": 1288120}),

@@ -1,0 +1,36 @@
+package fork
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+)
+
+// ServeDisks is the origin of a fork that boots from disks which do not change. It returns when conn is closed, or with
+// the error that has ended the fork.
+func ServeDisks(conn io.ReadWriter, disks []*io.SectionReader) error {
+	m := Snapshot{DisksOnly: true, Sizes: make([]int64, firstDisk)}
+	for _, d := range disks {
+		m.Sizes = append(m.Sizes, d.Size())
+	}
+	body, _ := json.Marshal(m) // only numbers
+	for err, buf := writeMessage(conn, msgSnapshot, body), make([]byte, piece); err == nil; {
+		var r request
+		if binary.Read(conn, binary.LittleEndian, &r) != nil {
+			break
+		}
+		var failed error
+		if r.Volume < firstDisk || !r.isWithin(m.Sizes) {
+			failed = r.refusal()
+		} else if _, failed = disks[r.Volume-firstDisk].ReadAt(buf[:r.Bytes], r.Offset); failed != nil {
+			failed = fmt.Errorf("read %d bytes at %d of disk %d: %w", r.Bytes, r.Offset, r.Volume-firstDisk, failed)
+		}
+		if failed != nil {
+			_ = writeMessage(conn, msgDropped, []byte(failed.Error())) // the fork may be gone
+			return failed
+		}
+		err = writeData(conn, buf[:r.Bytes])
+	}
+	return nil
+}
