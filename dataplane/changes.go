@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"os"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // sendChanges handles ipc.CommandSendChanges, and takes ownership of the connection. It does not block.
@@ -39,7 +41,21 @@ func (p *process) streamChanges(ctx context.Context, c ipc.Changes, follower *st
 	}
 	stream := ipc.Command{Stream: true, Near: true, StreamOptions: &ipc.StreamOptions{Track: true, ReserveBytes: c.ReserveBytes}}
 	to, options, _ := backupTargets(stream, files, func() (raftstate.Epoch, error) { return p.awaitUpToDate(ctx) })
+	for _, disk := range c.Disks {
+		to[disk] = summedDisk{to[disk].(*ipc.BackupDisk)}
+	}
 	options.Sequel = &store.Sequel{Follower: follower, ID: c.ID, Base: c.Base}
 	_, err := p.store.Backup(ctx, to, options)
 	return err
+}
+
+// summedDisk is a cbt.SummedTarget, which saves the other site computing the checksums again.
+type summedDisk struct{ *ipc.BackupDisk }
+
+func (d summedDisk) SummedData(data []byte, offset int64, sums []cbt.Sum) error {
+	encoded, _ := binary.Append(nil, binary.LittleEndian, sums) // they have a fixed size
+	if err := d.Checksums(encoded); err != nil {
+		return err
+	}
+	return d.Data(data, offset)
 }

@@ -12,7 +12,7 @@ import (
 
 // The daemon owns the files and checksums of a backup series. With a CommandBackup whose Stream is set, the process
 // therefore receives a connection instead of a file, the same for all disks, and sends each disk's content over it.
-// Each message is a header, followed by data if its kind is StreamData, StreamMemory, StreamSuspect or StreamError. The daemon
+// Each message is a header, followed by data if its kind is StreamData, StreamMemory, StreamSuspect or a later one. The daemon
 // answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
 
 // CapBackupStreams is in Hello.Capabilities if the process accepts a connection for a backup.
@@ -47,6 +47,8 @@ const (
 	StreamSuspect
 	// StreamError ends the stream of a CommandSendChanges, and its data is the reason.
 	StreamError
+	// StreamChecksums is sent only for a CommandSendChanges. Its data has the checksums of the blocks in the next StreamData.
+	StreamChecksums
 )
 
 // MaxStreamData limits the data of one message, in bytes.
@@ -192,7 +194,7 @@ func (r *BackupReader) Next() (h StreamHeader, data []byte, err error) {
 	if err := binary.Read(r.conn, binary.LittleEndian, &h); err != nil {
 		return h, nil, err
 	}
-	if h.Kind != StreamData && h.Kind != StreamMemory && h.Kind != StreamSuspect && h.Kind != StreamError {
+	if h.Kind != StreamData && h.Kind != StreamMemory && h.Kind != StreamSuspect && h.Kind != StreamError && h.Kind != StreamChecksums {
 		return h, nil, nil
 	}
 	if h.Bytes < 0 || h.Bytes > MaxStreamData {

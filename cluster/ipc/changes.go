@@ -17,3 +17,6 @@ type Changes struct {
 
 // Fail reports why the stream ends.
 func (d *BackupDisk) Fail(why error) error { return d.sendData(StreamError, []byte(why.Error()), 0) }
+
+// Checksums sends those of the blocks that the next call of Data sends.
+func (d *BackupDisk) Checksums(sums []byte) error { return d.sendData(StreamChecksums, sums, 0) }

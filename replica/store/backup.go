@@ -298,9 +298,12 @@ func (b *backup) advance(blocks int64) {
 }
 
 // Data passes blocks on to the target.
-func (d *diskBackup) Data(data []byte, offset int64) error {
+func (d *diskBackup) Data(data []byte, offset int64) error { return d.SummedData(data, offset, nil) }
+
+// SummedData implements cbt.SummedTarget.
+func (d *diskBackup) SummedData(data []byte, offset int64, sums []cbt.Sum) error {
 	d.b.yielder.Yield()
-	if err := d.Target.Data(data, offset); err != nil {
+	if err := cbt.Send(d.Target, data, offset, sums); err != nil {
 		return err
 	}
 	first, end := cbt.Blocks(offset, int64(len(data)))

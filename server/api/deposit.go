@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strconv"
 	"time"
@@ -58,20 +57,7 @@ func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {
 	if err := json.NewDecoder(r.Body).Decode(&g); err != nil && !errors.Is(err, io.EOF) { // 0.3.0 sends no body
 		return nil, console.Errorf(console.CodeInvalid, "the greeting can't be read: %v", err)
 	}
-	if v, remote := console.Origin(r.Context()).(console.Visitor); remote && g.Return != nil {
-		g.Return.Address = completeAddress(g.Return.Address, v.RemoteAddr())
-	}
 	return s.d.Guests().Sites.Heartbeat(r.Context(), t, g), nil
-}
-
-// completeAddress gives an address that names no interface the IP address of a connection.
-func completeAddress(address string, from net.Addr) string {
-	host, port, err := net.SplitHostPort(address)
-	if ip := net.ParseIP(host); err != nil || host != "" && !ip.IsUnspecified() {
-		return address
-	}
-	host, _, _ = net.SplitHostPort(from.String()) // it is a TCP address
-	return net.JoinHostPort(host, port)
 }
 
 // siteCall declares a call of another site whose request is JSON.
@@ -86,11 +72,7 @@ func siteCall[Q any](s *Server, path string, answer func(*sitesync.Sites, contex
 }
 
 func (s *Server) putBlocks(r *http.Request, t *site.Site) (any, error) {
-	batch := bytes.NewBuffer(make([]byte, 0, min(max(r.ContentLength, 0), maxRequestBytes)+bytes.MinRead))
-	if _, err := batch.ReadFrom(r.Body); err != nil {
-		return nil, console.Errorf(console.CodeInvalid, "the blocks have not arrived in time: %v", err)
-	}
-	return s.d.Guests().Sites.PutBlocks(t, r.PathValue("guest"), r.PathValue("id"), batch.Bytes()), nil
+	return s.d.Guests().Sites.PutBlocks(t, r.PathValue("guest"), r.PathValue("id"), r.Body), nil
 }
 
 // withBytes wraps a handler whose request body is data for an offset in an image.
@@ -101,8 +83,9 @@ func withBytes(take func(_ context.Context, _ *site.Site, guest, sum string, at 
 			return nil, console.Errorf(console.CodeInvalid, "the image offset is not a number")
 		}
 		// Keep what arrived before the connection broke or the request timed out.
-		body, cut := io.ReadAll(r.Body)
-		a := take(context.WithoutCancel(r.Context()), t, r.PathValue("guest"), r.PathValue("sum"), at, body)
+		body := bytes.NewBuffer(make([]byte, 0, min(max(r.ContentLength, 0), maxRequestBytes)+bytes.MinRead))
+		_, cut := body.ReadFrom(r.Body)
+		a := take(context.WithoutCancel(r.Context()), t, r.PathValue("guest"), r.PathValue("sum"), at, body.Bytes())
 		a.Busy = a.Busy || cut != nil
 		return a, nil
 	}

@@ -40,6 +40,14 @@ type SummedTarget interface {
 	SummedData(data []byte, offset int64, sums []Sum) error
 }
 
+// Send passes blocks to a target, with their checksums if it takes them.
+func Send(to Target, data []byte, offset int64, sums []Sum) error {
+	if summed, is := to.(SummedTarget); is {
+		return summed.SummedData(data, offset, sums)
+	}
+	return to.Data(data, offset)
+}
+
 // Pass reads a disk once, and caches the checksums of what it reads. Call Plan, Checkpoint, then Copy, all from one
 // goroutine.
 type Pass struct {
@@ -221,10 +229,7 @@ func (p *Pass) Copy(ctx context.Context, from io.ReaderAt, to Target) error {
 			return err
 		}
 		_, next = Blocks(first*BlockBytes, int64(len(data)))
-		if summed, is := to.(SummedTarget); is {
-			return summed.SummedData(data, first*BlockBytes, sums)
-		}
-		return to.Data(data, first*BlockBytes)
+		return Send(to, data, first*BlockBytes, sums)
 	})
 	if err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,14 +31,10 @@ import (
 func TestBenchBackups(t *testing.T) {
 	needBench(t)
 	t.Setenv(parts.Variable, "1")
-	runs, err := strconv.Atoi(cmp.Or(os.Getenv("POLLUX_BENCH_RUNS"), "3"))
-	if err != nil || runs < 1 {
-		t.Fatal("POLLUX_BENCH_RUNS must be a positive number")
-	}
 	for _, gib := range []int64{2, 20} {
 		t.Run(fmt.Sprint(gib, "GiB"), func(t *testing.T) {
 			if s3.Install(t); benchSession(t) {
-				benchBackups(t, gib<<30, runs)
+				benchBackups(t, gib<<30, benchRuns(t))
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,6 +36,15 @@ func needBench(t *testing.T) {
 	if os.Getenv("POLLUX_BENCH_SIZE") == "" {
 		t.Skip("a measurement: run `make bench-size`")
 	}
+}
+
+// benchRuns returns the number of runs for each median.
+func benchRuns(t *testing.T) int {
+	runs, err := strconv.Atoi(cmp.Or(os.Getenv("POLLUX_BENCH_RUNS"), "3"))
+	if err != nil || runs < 1 {
+		t.Fatal("POLLUX_BENCH_RUNS must be a positive number")
+	}
+	return runs
 }
 
 func benchSession(t *testing.T) bool {

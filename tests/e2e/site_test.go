@@ -66,13 +66,23 @@ func TestTwentyGuestsFailOverAndBack(t *testing.T) {
 		p.addLedger(name(n), n, "--disk", "size=16M", "--hosts", map[bool]string{true: "a,b", false: "a"}[n == 0])
 	}
 	north.run("guest", "set", "g01", "--start-after", "g02")
-	north.run("guest", "snapshot", "g01", "locked", "--lock", "1d")
+	north.run("guest", "snapshot", "schedule", "g01", "--when", "every 1m", "--keep", "1h", "--lock", "1h")
 	p.link("--rpo", "15s")
 	each("SET", "k", "sent")
 	p.awaitStandbys(guests)
 	if out, err := south.try("site", "takeover", "north", "--yes"); err == nil || !strings.Contains(fmt.Sprint(out, err), "site move") {
 		t.Fatalf("a failover from a site that is sending: %v\n%s", err, out)
 	}
+
+	var locked string
+	p.await("a locked snapshot", func() bool {
+		time.Sleep(200 * time.Millisecond)
+		list, err := console.NewClient(north.socket).RestorePoints(t.Context(), "g01")
+		if p.must(err); len(list.Points) > 0 {
+			locked = list.Points[0].ID
+		}
+		return locked != ""
+	})
 
 	p.must(south.Cut(testbed.Silent, testbed.Cluster))
 	each("SET", "k", "unsent")
@@ -98,7 +108,7 @@ func TestTwentyGuestsFailOverAndBack(t *testing.T) {
 	p.await("the offer to take the guests back", func() bool { return south.site("north-return").Paused })
 	south.run("site", "move", "north", "--yes")
 	expect("south")
-	north.says("guest restore-points g01", "locked", "unsent-")
+	north.says("guest restore-points g01", locked, "unsent-")
 	g, err := console.NewClient(north.socket).Guest(t.Context(), "g01")
 	if p.must(err); !slices.Equal(g.Spec.StartAfter, []string{"g02"}) || g.Spec.Nets[0].Bridge != "lan" {
 		t.Errorf("its settings: %+v", g.Spec)

@@ -9,24 +9,26 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 const (
 	longLinkDelay = 25 * time.Millisecond // each way
 	longLinkRate  = 100 << 20             // bytes per second
-	longLinkSouth = "10.78.0.9"
 )
 
 // longLink connects the hosts of the north to the south by tun devices, and delays their packets. It needs no sch_netem.
-func (p *sitePair) longLink() {
-	south := p.addTun(p.south, longLinkSouth)
-	north := []*os.File{p.addTun(p.north[0], "10.78.0.1"), p.addTun(p.north[1], "10.78.0.2")}
-	toSouth := newDelayLine(p.t, func(packet []byte) { _, _ = south.Write(packet) })
+func (p *sitePair) longLink() (toSouth *delayLine) {
+	south := p.addTun(p.south, southNumber, 1, 2)
+	north := []*os.File{p.addTun(p.north[0], 1, southNumber), p.addTun(p.north[1], 2, southNumber)}
+	toSouth = newDelayLine(p.t, func(packet []byte) { _, _ = south.Write(packet) })
 	toNorth := newDelayLine(p.t, func(packet []byte) {
 		const lastAddressByte = 10 + 19 // of the destination, after the virtio header
 		if host := int(packet[lastAddressByte]) - 1; host >= 0 && host < len(north) {
@@ -36,10 +38,11 @@ func (p *sitePair) longLink() {
 	for from, to := range map[*os.File]*delayLine{south: toNorth, north[0]: toSouth, north[1]: toSouth} {
 		go to.readFrom(from)
 	}
+	return toSouth
 }
 
-// addTun returns a device with segmentation offload, so that the relay handles few packets.
-func (p *sitePair) addTun(h siteHost, address string) *os.File {
+// addTun routes the traffic to some peers through a device with segmentation offload, so that the relay handles few packets.
+func (p *sitePair) addTun(h siteHost, own byte, peers ...byte) *os.File {
 	tun := &netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: "wan"}, Mode: netlink.TUNTAP_MODE_TUN, Flags: netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR, Queues: 1}
 	p.must(netlink.LinkAdd(tun))
 	p.t.Cleanup(func() { tun.Fds[0].Close() })
@@ -51,15 +54,20 @@ func (p *sitePair) addTun(h siteHost, address string) *os.File {
 	processes, err := h.Processes()
 	p.must(err)
 	p.must(netlink.LinkSetNsPid(tun, processes[0].PID))
-	_, err = h.Exec(p.t.Context(), "address add "+address+"/24 dev wan\nlink set wan txqueuelen 1000 up\n", "ip", "-batch", "-")
+	script := "link set wan txqueuelen 1000 up\n"
+	for _, peer := range peers {
+		script += fmt.Sprintf("route add %v dev wan src %v\n", testbed.Cluster.Address(peer), testbed.Cluster.Address(own))
+	}
+	_, err = h.Exec(p.t.Context(), script, "ip", "-batch", "-")
 	p.must(err)
 	return tun.Fds[0]
 }
 
 // delayLine is one direction of a link whose queue holds a round trip's worth of data.
 type delayLine struct {
-	packets chan delayedPacket
-	buffers sync.Pool
+	packets   chan delayedPacket
+	buffers   sync.Pool
+	delivered atomic.Int64 // bytes
 
 	mu   sync.Mutex
 	free time.Time // when the link has sent what is queued
@@ -77,8 +85,11 @@ func newDelayLine(t *testing.T, deliver func([]byte)) *delayLine {
 		for {
 			select {
 			case p := <-l.packets:
-				time.Sleep(time.Until(p.due))
+				if wait := time.Until(p.due); wait > 0 {
+					time.Sleep(wait + time.Millisecond) // so that it delivers several at once
+				}
 				deliver(p.buffer[:p.bytes])
+				l.delivered.Add(int64(p.bytes))
 				l.buffers.Put(p.buffer)
 			case <-t.Context().Done():
 				return
@@ -133,7 +144,7 @@ func TestBenchSiteStart(t *testing.T) {
 		time.Sleep(time.Second)
 	}
 	times := make([][]time.Duration, len(sizes))
-	for range 3 {
+	for range benchRuns(t) {
 		p.awaitStandbys(len(sizes))
 		p.powerOff(p.north...)
 		p.await("the south to find the north silent", func() bool {
@@ -166,18 +177,31 @@ func TestBenchSiteFirstCopy(t *testing.T) {
 	const data = 2 << 30
 	p := newSitePair(t, "")
 	north, south := p.north[0], p.south
-	p.longLink()
+	link := p.longLink()
 	p.addFilledLedger("g", 0, data, "a")
 	measure := func(what string, arrived func() bool, accept []string, send ...string) {
-		var rounds []time.Duration
-		for range 3 {
+		var rounds, transfers []time.Duration
+		for range benchRuns(t) {
 			token := filepath.Join(t.TempDir(), "token")
 			p.insist(south, append([]string{"site", "accept", "north", "--directory", p.backups, "--quota", "100G", "--token-file", token, "--bridge", "lan=office"}, accept...)...)
 			unix.Sync()
+			var began, ended time.Time
+			before := link.delivered.Load()
 			rounds = append(rounds, timed(func() {
-				north.run(append([]string{"site", "send", "south", "--token-file", token, "--address", longLinkSouth + ":7702"}, send...)...)
-				p.await(what, func() bool { time.Sleep(100 * time.Millisecond); return arrived() })
+				north.run(append([]string{"site", "send", "south", "--token-file", token, "--address", southAPI}, send...)...)
+				p.await(what, func() bool {
+					if sent := link.delivered.Load() - before; began.IsZero() && sent > 1<<20 {
+						began = time.Now()
+					} else if sent < data {
+						ended = time.Now()
+					} else {
+						time.Sleep(100 * time.Millisecond)
+						return arrived()
+					}
+					return false
+				})
 			}))
+			transfers = append(transfers, ended.Sub(began))
 			north.run("site", "remove", "south")
 			south.run("site", "remove", "north")
 			p.powerOff(south)
@@ -185,9 +209,15 @@ func TestBenchSiteFirstCopy(t *testing.T) {
 			p.must(os.RemoveAll(filepath.Join(p.backups, "north")))
 			south.start()
 		}
-		t.Logf("RESULT %s: %.0f MiB/s from the command until it is usable (%v)", what, (data>>20)/median(rounds).Seconds(), rounds)
+		t.Logf("RESULT %s: %.0f MiB/s on the link (%v), and %.0f MiB/s from the command until it is usable (%v)",
+			what, (data>>20)/median(transfers).Seconds(), transfers, (data>>20)/median(rounds).Seconds(), rounds)
 	}
-	measure("standby disks", func() bool { return !south.oldestStandby("north", 1).IsZero() }, nil, "--rpo", "15s")
+	hasStandby := func() bool { return !south.oldestStandby("north", 1).IsZero() }
+	north.run("guest", "stop", "g", "--yes")
+	measure("standby disks of a stopped guest", hasStandby, nil, "--rpo", "15s")
+	north.run("guest", "start", "g")
+	measure("standby disks of a running guest", hasStandby, nil, "--rpo", "15s")
+	north.run("guest", "stop", "g", "--yes")
 	north.run("backup", "plan", "set", "g", "--to", t.TempDir(), "--when", "daily "+time.Now().Add(12*time.Hour).Format("15:04"))
 	north.run("backup", "plan", "run", "g")
 	measure("a retained copy", func() bool { c := south.site("north").Copies; return len(c) > 0 && !c[0].Time.IsZero() }, []string{"--standby=false"})
@@ -203,7 +233,7 @@ func TestBenchSiteRPO(t *testing.T) {
 	p.longLink()
 	p.addFilledLedger("g", 0, 1<<30, "a,b")
 	p.insist(p.north[0], "guest", "protect", "g")
-	p.link("--address", longLinkSouth+":7702", "--rpo", "15s")
+	p.link("--rpo", "15s")
 	p.awaitStandbys(1)
 	var ages []time.Duration
 	load := func(sample bool) (requests float64) {

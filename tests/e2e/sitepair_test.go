@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/drill"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tools/demo"
 	"github.com/pollux-ha/pollux/tools/lincheck"
@@ -33,6 +33,8 @@ type sitePair struct {
 
 const southNumber = 9
 
+var southAPI = fmt.Sprint(testbed.Cluster.Address(southNumber), ":7702")
+
 // newSitePair sets up both clusters. southConfig is appended to the south's configuration.
 func newSitePair(t *testing.T, southConfig string) *sitePair {
 	p := &sitePair{large: *newEmptyLarge(t, demo.Options{Silence: 2 * time.Second})}
@@ -44,7 +46,7 @@ func newSitePair(t *testing.T, southConfig string) *sitePair {
 	a := p.Node("a")
 	text, err := os.ReadFile(a.ConfigFile)
 	p.must(err)
-	p.must(os.WriteFile(a.ConfigFile, append([]byte("api_address = \"0.0.0.0:7702\"\n"), text...), 0o600))
+	p.must(os.WriteFile(a.ConfigFile, fmt.Appendf(nil, "api_address = \"%v:7702\"\n%s", testbed.Cluster.Address(1), text), 0o600))
 	p.must(a.KillDaemon(t.Context()))
 	p.must(a.Start())
 
@@ -56,7 +58,7 @@ state_dir = "%[1]s/state"
 run_dir = "%[1]s/run"
 cluster_address = "%[2]s:7700"
 gossip_address = "%[2]s:7701"
-api_address = "0.0.0.0:7702"
+api_address = "%[2]s:7702"
 replication_address = "%[2]s"
 bridges = {office = "br0"}
 flapping = {off = true}
@@ -69,11 +71,11 @@ flapping = {off = true}
 	return p
 }
 
-// link makes the north send to the south, by default over the cluster network.
+// link makes the north send to the south, over the cluster network.
 func (p *sitePair) link(send ...string) {
 	token := filepath.Join(p.t.TempDir(), "token")
 	p.insist(p.south, "site", "accept", "north", "--directory", p.backups, "--quota", "100G", "--token-file", token, "--bridge", "lan=office")
-	p.insist(p.north[0], append([]string{"site", "send", "south", "--token-file", token, "--address", fmt.Sprint(testbed.Cluster.Address(southNumber), ":7702")}, send...)...)
+	p.insist(p.north[0], append([]string{"site", "send", "south", "--token-file", token, "--address", southAPI}, send...)...)
 }
 
 // insist repeats a command that a cluster refuses while it is starting.
@@ -168,16 +170,15 @@ func (p *sitePair) awaitStandbys(guests int) {
 }
 
 // siteTest runs a site test in the south, and returns its report whatever the outcome.
-func (p *sitePair) siteTest(args ...string) (report console.SiteTest) {
+func (p *sitePair) siteTest() console.SiteTest {
 	p.t.Helper()
-	out, err := p.south.try(append([]string{"site", "test", "north", "-o", "json"}, args...)...)
-	if json.NewDecoder(strings.NewReader(out)).Decode(&report) != nil || report.ID == "" {
-		if last := p.south.site("north").Test; last != nil && err != nil && !last.Running() {
-			return *last
-		}
-		p.t.Fatalf("%v\n%s", err, out)
+	began := time.Now()
+	out, err := p.south.try("site", "test", "north")
+	last := p.south.site("north").Test
+	if last == nil || last.Running() || last.Began.Before(began) || (err == nil) != (last.State == drill.Passed) {
+		p.t.Fatalf("%v\n%s\n%+v", err, out, last)
 	}
-	return report
+	return *last
 }
 
 func ledgerAddress(number int) string { return fmt.Sprint("10.77.0.", 10+number) }

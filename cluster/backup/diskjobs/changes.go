@@ -3,6 +3,7 @@ package diskjobs
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,8 +24,8 @@ import (
 type Update interface {
 	Begin(id string, about backupstore.Description, disks []standby.Disk) (standby.Begun, error)
 	Sums(disk int, segment int64, into *cbt.Sums) error
-	// Data must not keep data.
-	Data(disk int, data []byte, offset int64) error
+	// Data must not keep data. sums has the checksum of each block, or is empty.
+	Data(disk int, data []byte, offset int64, sums []cbt.Sum) error
 	Zeros(disk int, offset, n int64) error
 	Commit(about backupstore.Description) error
 }
@@ -96,7 +97,8 @@ type changeStream struct {
 
 	confirmed bool
 	suspect   string
-	ended     int // disks
+	ended     int       // disks
+	sums      []cbt.Sum // of the next data
 }
 
 func (s *changeStream) handle(ctx context.Context, h ipc.StreamHeader, data []byte) error {
@@ -129,8 +131,13 @@ func (s *changeStream) handle(ctx context.Context, h ipc.StreamHeader, data []by
 			return err
 		}
 		return s.r.AnswerSums(sums[:])
+	case h.Kind == ipc.StreamChecksums:
+		s.sums = make([]cbt.Sum, len(data)/cbt.SumBytes)
+		_, err := binary.Decode(data, binary.LittleEndian, s.sums)
+		return err
 	case h.Kind == ipc.StreamData:
-		return s.to.Data(disk, data, h.Offset)
+		defer func() { s.sums = nil }()
+		return s.to.Data(disk, data, h.Offset, s.sums)
 	case h.Kind == ipc.StreamZeros:
 		return s.to.Zeros(disk, h.Offset, h.Bytes)
 	case h.Kind == ipc.StreamEnd && s.confirmed && !s.Time.IsZero():
@@ -190,11 +197,15 @@ func sendDisk(ctx context.Context, from backupstore.Raw, to updateDisk, empty bo
 	return err
 }
 
-// updateDisk is a cbt.Target.
+// updateDisk is a cbt.Target, and a cbt.SummedTarget.
 type updateDisk struct {
 	Update
 	disk int
 }
 
-func (u updateDisk) Data(data []byte, offset int64) error { return u.Update.Data(u.disk, data, offset) }
+func (u updateDisk) Data(data []byte, offset int64) error { return u.SummedData(data, offset, nil) }
 func (u updateDisk) Zeros(offset, n int64) error          { return u.Update.Zeros(u.disk, offset, n) }
+
+func (u updateDisk) SummedData(data []byte, offset int64, sums []cbt.Sum) error {
+	return u.Update.Data(u.disk, data, offset, sums)
+}

@@ -241,6 +241,9 @@ func (s *Sites) postTest(ctx context.Context, t *site.Site, test site.Test) erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	if err := s.deps.Catalog.CatchUp(ctx); err != nil { // the daemon may have just started
+		return err
+	}
 	return s.deps.Node.Post(ctx, s.deps.Node.Document(site.TestKind, t.Name), test, "")
 }
 

@@ -20,7 +20,6 @@ import (
 
 // ReturnOffer invites a site that has taken over to send the guests back.
 type ReturnOffer struct {
-	// Address has no host if the receiver is to use the one that the heartbeat came from.
 	Address   string `json:"address"`
 	Token     string `json:"token"`
 	RateBytes int64  `json:"rate_bytes,omitempty"`

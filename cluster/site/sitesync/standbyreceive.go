@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -188,10 +189,16 @@ func (s *Sites) StandbySums(_ context.Context, t *site.Site, q SumsRequest) Answ
 }
 
 // PutBlocks stores a batch of an update.
-func (s *Sites) PutBlocks(t *site.Site, guest, id string, batch []byte) Answer {
+func (s *Sites) PutBlocks(t *site.Site, guest, id string, from io.Reader) Answer {
+	buf := buffers.Get().(*[MaxChunkBytes]byte)
+	defer buffers.Put(buf)
+	batch := bytes.NewBuffer(buf[:0])
+	if _, err := batch.ReadFrom(from); err != nil {
+		return refused(fmt.Errorf("the blocks have not arrived in time: %w", err))
+	}
 	return s.onStandby(t, guest, func(g *standby.Guest) (Answer, error) {
 		checked := -1
-		return Answer{}, eachExtent(batch, func(e extent, data []byte) error {
+		return Answer{}, eachExtent(batch.Bytes(), func(e extent, data []byte) error {
 			if data == nil {
 				return g.Zero(id, int(e.Disk), e.Offset, e.Bytes)
 			}
@@ -211,7 +218,7 @@ func (s *Sites) PutBlocks(t *site.Site, guest, id string, batch []byte) Answer {
 					return err
 				}
 			}
-			return g.Write(id, int(e.Disk), data, e.Offset)
+			return g.Write(id, int(e.Disk), data, e.Offset, e.Sum)
 		})
 	})
 }

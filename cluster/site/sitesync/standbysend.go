@@ -154,9 +154,13 @@ func (u *update) Sums(disk int, segment int64, into *cbt.Sums) error {
 	return nil
 }
 
-func (u *update) Data(disk int, data []byte, offset int64) error {
+func (u *update) Data(disk int, data []byte, offset int64, sums []cbt.Sum) error {
 	for block := range slices.Chunk(data, cbt.BlockBytes) {
-		if err := u.add(extent{Disk: uint32(disk), Offset: offset, Bytes: int64(len(block))}, block); err != nil {
+		e := extent{Disk: uint32(disk), Offset: offset, Bytes: int64(len(block))}
+		if len(sums) > 0 {
+			e.Sum, sums = sums[0], sums[1:]
+		}
+		if err := u.add(e, block); err != nil {
 			return err
 		}
 		offset += cbt.BlockBytes
@@ -193,11 +197,14 @@ func (u *update) flush() error {
 	u.batch, u.used = nil, 0
 	u.requests.Go(func() {
 		defer func() { <-u.l.slots }()
-		body := batchEncoder().EncodeAll(batch[:used], make([]byte, 0, used+used/64))
+		compressed := buffers.Get().(*[MaxChunkBytes]byte)
+		body := batchEncoder().EncodeAll(batch[:used], compressed[:0])
 		buffers.Put(batch)
 		u.l.pace(u.ctx, len(body))
 		if _, err := u.l.postData(u.ctx, fmt.Sprintf("standby/blocks/%s/%s", u.guest, u.id), body); err != nil {
 			u.fail(err)
+		} else { // after an error the HTTP client may still be reading it
+			buffers.Put(compressed)
 		}
 	})
 	return nil

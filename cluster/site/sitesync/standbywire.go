@@ -44,10 +44,11 @@ type CommitRequest struct {
 type extent struct {
 	Disk, Zeros   uint32
 	Offset, Bytes int64
+	Sum           cbt.Sum // of the data, which is one block; zero if the sender has not computed it
 }
 
 const (
-	extentBytes = 24
+	extentBytes = 24 + cbt.SumBytes
 	// maxBatchBytes leaves a request space for zstd's overhead.
 	maxBatchBytes = MaxChunkBytes - cbt.BlockBytes/2
 	// maxSegments keeps the checksums of a response below maxResponseBytes.
@@ -56,7 +57,7 @@ const (
 
 var (
 	batchEncoder = sync.OnceValue(func() *zstd.Encoder {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(MaxChunkBytes)) // the options are valid
+		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(MaxChunkBytes), zstd.WithEncoderCRC(false)) // the options are valid
 		return e
 	})
 	batchDecoder = sync.OnceValue(func() *zstd.Decoder {

@@ -85,7 +85,7 @@ func (s *sender) send(limit int) string {
 				must(s.t, s.g.Zero(id, i, offset, int64(len(data))))
 			} else {
 				s.sent++
-				must(s.t, s.g.Write(id, i, data, offset))
+				must(s.t, s.g.Write(id, i, data, offset, cbt.Sum{}))
 			}
 		}
 	}
@@ -259,8 +259,8 @@ func TestInvalidUpdatesChangeNothing(t *testing.T) {
 	old, id := s.send(1), s.send(1<<30)
 	block := bytes.Repeat([]byte{1}, cbt.BlockBytes)
 	for i, err := range []error{
-		s.g.Write(old, 0, block, 0), s.g.Commit(old, backupstore.Description{}, time.Now()), s.g.Write(id, 2, block, 0), s.g.Write(id, 0, block, 1),
-		s.g.Write(id, 0, block[1:], 0), s.g.Zero(id, 0, 0, 1<<62), s.g.Sums(id, 0, 1, new(cbt.Sums)), s.g.Commit(id, backupstore.Description{}, time.Now()),
+		s.g.Write(old, 0, block, 0, cbt.Sum{}), s.g.Commit(old, backupstore.Description{}, time.Now()), s.g.Write(id, 2, block, 0, cbt.Sum{}), s.g.Write(id, 0, block, 1, cbt.Sum{}),
+		s.g.Write(id, 0, block[1:], 0, cbt.Sum{}), s.g.Zero(id, 0, 0, 1<<62), s.g.Sums(id, 0, 1, new(cbt.Sums)), s.g.Commit(id, backupstore.Description{}, time.Now()),
 	} {
 		if err == nil {
 			t.Errorf("request %d is accepted", i)

@@ -81,8 +81,8 @@ func sumsOf(data []byte) (sums []byte) {
 	return sums
 }
 
-func (o *overlay) write(data []byte, offset int64) error {
-	first, _, err := o.blocks(offset, int64(len(data)))
+func (o *overlay) write(data []byte, offset int64, sum cbt.Sum) error {
+	first, end, err := o.blocks(offset, int64(len(data)))
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,11 @@ func (o *overlay) write(data []byte, offset int64) error {
 	if _, err := o.data.WriteAt(data, offset); err != nil {
 		return err
 	}
-	if err := o.enter(first, sumsOf(data)); err != nil {
+	sums := sum[:]
+	if sum == (cbt.Sum{}) || sum == zeroed || end > first+1 {
+		sums = sumsOf(data)
+	}
+	if err := o.enter(first, sums); err != nil {
 		return err
 	}
 	o.mu.Lock()

@@ -188,9 +188,10 @@ func (g *Guest) Sums(id string, disk int, segment int64, into *cbt.Sums) error {
 	return g.with(id, disk, func(o *overlay) error { return o.current(segment, into) })
 }
 
-// Write stores whole blocks. Concurrent calls must be for different blocks.
-func (g *Guest) Write(id string, disk int, data []byte, offset int64) error {
-	return g.with(id, disk, func(o *overlay) error { return o.write(data, offset) })
+// Write stores whole blocks. Concurrent calls must be for different blocks. sum is zero, or the checksum of the only
+// block. A wrong one makes the block count as damaged after a failover.
+func (g *Guest) Write(id string, disk int, data []byte, offset int64, sum cbt.Sum) error {
+	return g.with(id, disk, func(o *overlay) error { return o.write(data, offset, sum) })
 }
 
 // Zero is Write for n bytes of zeros.

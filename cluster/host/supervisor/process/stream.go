@@ -39,6 +39,11 @@ func (p *Process) SendChanges(c ipc.Changes) (*os.File, error) {
 	}
 	theirs, mine, err := socketPair()
 	if err == nil {
+		if raw, err := theirs.SyscallConn(); err == nil { // with the default buffer, each message needs several wakeups
+			_ = raw.Control(func(fd uintptr) {
+				_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, ipc.MaxStreamData)
+			})
+		}
 		p.sendWithSocket(ipc.Command{Kind: ipc.CommandSendChanges, Changes: &c}, theirs)
 	}
 	return mine, err
