@@ -177,6 +177,7 @@ func (b *backup) add(disk *Disk, to Target) (err error) {
 		return err
 	}
 	d.pass = b.s.newPass(disk, d.baseline == nil, nil)
+	d.pass.VerifyOnly = b.Sequel != nil && d.baseline == nil // the guest has no off-site copy until this ends
 	d.view = b.newView(disk, size, d.pass.Needed())
 	if b.disks = append(b.disks, d); d.pass.Size() != size {
 		return errors.New("it was resized: run the command again")

@@ -56,6 +56,8 @@ type Pass struct {
 	// Repair, if set, is called for each block that does not match its checksum. It may replace the data, and reports
 	// whether it is now good.
 	Repair func(block int64, data []byte, want Sum) bool
+	// VerifyOnly makes Copy compute a checksum only where it can compare it, and leaves the others to a Refresh.
+	VerifyOnly bool
 
 	t              *Tracker
 	disk           Disk
@@ -257,7 +259,7 @@ func (p *Pass) readAll(ctx context.Context, blocks *Bitmap, from io.ReaderAt, wa
 		}
 		p.ReadBytes += int64(len(data))
 		var sums []Sum
-		if wantSums || p.t.active.Load() {
+		if wantSums || p.t.active.Load() && (!p.VerifyOnly || p.hasEntries(first, end)) {
 			for block := range slices.Chunk(data, BlockBytes) {
 				sums = append(sums, SumOf(block))
 			}
@@ -276,6 +278,13 @@ func (p *Pass) readAll(ctx context.Context, blocks *Bitmap, from io.ReaderAt, wa
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// hasEntries reports whether any of up to readBlocks blocks has a cached checksum.
+func (p *Pass) hasEntries(first, end int64) bool {
+	var entries, none [readBlocks * SumBytes]byte
+	p.t.entries(first, entries[:(end-first)*SumBytes])
+	return entries != none
 }
 
 // completed records that the pass has covered the entire disk.

@@ -16,6 +16,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/tests/loopdev"
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
@@ -25,7 +27,11 @@ const (
 )
 
 // longLink connects the hosts of the north to the south by tun devices, and delays their packets. It needs no sch_netem.
+// The standby disks are kept in memory, because a distant site does not compete for the guests' drive.
 func (p *sitePair) longLink() (toSouth *delayLine) {
+	p.powerOff(p.south)
+	p.must(os.Symlink(loopdev.Tmpfs(p.t, 8<<30), filepath.Join(p.south.Dir, "state", "standby")))
+	p.south.start()
 	south := p.addTun(p.south, southNumber, 1, 2)
 	north := []*os.File{p.addTun(p.north[0], 1, southNumber), p.addTun(p.north[1], 2, southNumber)}
 	toSouth = newDelayLine(p.t, func(packet []byte) { _, _ = south.Write(packet) })
@@ -184,6 +190,9 @@ func TestBenchSiteFirstCopy(t *testing.T) {
 		for range benchRuns(t) {
 			token := filepath.Join(t.TempDir(), "token")
 			p.insist(south, append([]string{"site", "accept", "north", "--directory", p.backups, "--quota", "100G", "--token-file", token, "--bridge", "lan=office"}, accept...)...)
+			north.run("guest", "stop", "g", "--force", "--yes")
+			p.must(os.RemoveAll(filepath.Join(p.Node("a").Config.GuestDir("g"), "disk0.raw"+cbt.Suffix))) // like a guest that was never copied
+			north.run("guest", "start", "g")
 			unix.Sync()
 			var began, ended time.Time
 			before := link.delivered.Load()
@@ -205,7 +214,7 @@ func TestBenchSiteFirstCopy(t *testing.T) {
 			north.run("site", "remove", "south")
 			south.run("site", "remove", "north")
 			p.powerOff(south)
-			p.must(os.RemoveAll(filepath.Join(south.Dir, "state", "standby")))
+			p.must(os.RemoveAll(filepath.Join(south.Dir, "state", "standby", "north")))
 			p.must(os.RemoveAll(filepath.Join(p.backups, "north")))
 			south.start()
 		}
@@ -213,11 +222,7 @@ func TestBenchSiteFirstCopy(t *testing.T) {
 			what, (data>>20)/median(transfers).Seconds(), transfers, (data>>20)/median(rounds).Seconds(), rounds)
 	}
 	hasStandby := func() bool { return !south.oldestStandby("north", 1).IsZero() }
-	north.run("guest", "stop", "g", "--yes")
-	measure("standby disks of a stopped guest", hasStandby, nil, "--rpo", "15s")
-	north.run("guest", "start", "g")
-	measure("standby disks of a running guest", hasStandby, nil, "--rpo", "15s")
-	north.run("guest", "stop", "g", "--yes")
+	measure("standby disks", hasStandby, nil, "--rpo", "15s")
 	north.run("backup", "plan", "set", "g", "--to", t.TempDir(), "--when", "daily "+time.Now().Add(12*time.Hour).Format("15:04"))
 	north.run("backup", "plan", "run", "g")
 	measure("a retained copy", func() bool { c := south.site("north").Copies; return len(c) > 0 && !c[0].Time.IsZero() }, []string{"--standby=false"})
@@ -228,7 +233,7 @@ func TestBenchSiteRPO(t *testing.T) {
 	if !benchSession(t) {
 		return
 	}
-	const phase, rounds = 20 * time.Second, 3
+	const phase, rounds = 10 * time.Second, 7
 	p := newSitePair(t, "")
 	p.longLink()
 	p.addFilledLedger("g", 0, 1<<30, "a,b")
@@ -268,7 +273,6 @@ func TestBenchSiteRPO(t *testing.T) {
 		p.north[0].run("site", "send", "south", "--rpo", "0")
 		without := load(false)
 		p.north[0].run("site", "send", "south", "--rpo", "15s")
-		p.awaitStandbys(1)
 		p.awaitStandbys(1)
 		ratios = append(ratios, load(true)/without)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/storage/cbt"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
@@ -53,6 +54,37 @@ func (c *ackLog) before(at time.Time) int64 {
 		return c.values[n-1]
 	}
 	return 0
+}
+
+// A host that has lost its checksums and its record of changes sends only the blocks that differ.
+func TestStandbyAfterTheLossOfItsSender(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	const data = 64 << 20
+	p := newSitePair(t, "")
+	p.addFilledLedger("g", 0, data, "a,b")
+	p.insist(p.north[0], "guest", "protect", "g")
+	p.link("--rpo", "5s")
+	p.awaitStandbys(1)
+	p.powerOff(p.north[:2]...)
+	p.must(os.RemoveAll(filepath.Join(p.Node("a").Config.GuestDir("g"), "disk0.raw"+cbt.Suffix)))
+	p.must(os.RemoveAll(filepath.Join(p.Node("b").Config.GuestDir("g"), "disk0.raw"+cbt.Suffix)))
+	_, before, err := p.south.Traffic(testbed.Cluster)
+	p.must(err)
+	p.north[0].start()
+	p.north[1].start()
+	p.ask(0, "SET", "k", "later")
+	p.awaitStandbys(1)
+	_, after, err := p.south.Traffic(testbed.Cluster)
+	if p.must(err); before < data || after-before > data/8 {
+		t.Errorf("the first copy took %d bytes, and the comparison %d", before, after-before)
+	}
+	p.powerOff(p.north...)
+	p.south.run("site", "takeover", "north", "--yes")
+	if got := p.ask(0, "GET", "k").Text; got != "later" {
+		t.Errorf("the guest has %q", got)
+	}
 }
 
 // After each cut a site test boots the standby, which must have what was acknowledged before its stated time. A power cut

@@ -83,7 +83,10 @@ func (d *Manager) sendRunning(ctx context.Context, guest, site string, to Update
 	}
 	about := d.describe(c.dated)
 	about.Capture, about.Suspect = c.Capture, s.suspect
-	return to.Commit(about)
+	if err = to.Commit(about); err == nil && s.begun.Base == "" {
+		d.RefreshTracking(guest)
+	}
+	return err
 }
 
 // changeStream passes what a guest's process sends on to an Update.

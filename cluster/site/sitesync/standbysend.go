@@ -86,7 +86,7 @@ func (l *client) follow(ctx context.Context, guest string) {
 }
 
 func (l *client) updateStandby(ctx context.Context, guest string) error {
-	u := &update{l: l, guest: guest}
+	u := &update{l: l, guest: guest, compared: map[int]bool{}}
 	u.ctx, u.fail = context.WithCancelCause(ctx)
 	defer u.requests.Wait()
 	defer u.fail(nil)
@@ -126,6 +126,7 @@ type update struct {
 	batch *[MaxChunkBytes]byte
 	used  int
 
+	compared map[int]bool // the disks whose checksums were needed
 	// fetched are the checksums of sumsDisk from firstSegment on.
 	fetched      [][]byte
 	sumsDisk     int
@@ -139,19 +140,40 @@ func (u *update) Begin(id string, about backupstore.Description, disks []standby
 }
 
 func (u *update) Sums(disk int, segment int64, into *cbt.Sums) error {
+	u.compared[disk] = true
+	sums, err := u.fetch(disk, segment)
+	clear(into[copy(into[:], sums):])
+	return err
+}
+
+// has reports whether the standby has a block already. A comparison yields all blocks whose checksums were not cached.
+func (u *update) has(e *extent, block []byte) (bool, error) {
+	if !u.compared[int(e.Disk)] {
+		return false, nil
+	}
+	if e.Sum == (cbt.Sum{}) {
+		e.Sum = cbt.SumOf(block)
+	}
+	sums, err := u.fetch(int(e.Disk), e.Offset/cbt.SegmentBytes)
+	var theirs cbt.Sum
+	copy(theirs[:], sums[min(int(e.Offset%cbt.SegmentBytes/cbt.BlockBytes)*cbt.SumBytes, len(sums)):])
+	return theirs == e.Sum, err
+}
+
+// fetch returns the checksums of a segment, without the zeros at their end.
+func (u *update) fetch(disk int, segment int64) ([]byte, error) {
 	if i := segment - u.firstSegment; disk != u.sumsDisk || i < 0 || i >= int64(len(u.fetched)) {
-		count := min(maxSegments, 2*u.l.chunk()/len(into)+1)
+		count := min(maxSegments, 2*u.l.chunk()/len(cbt.Sums{})+1)
 		a, err := u.l.call(u.ctx, "standby/sums", SumsRequest{u.guest, u.id, disk, segment, count})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if len(a.Sums) == 0 {
-			return errors.New("the other site has sent no checksums")
+			return nil, errors.New("the other site has sent no checksums")
 		}
 		u.fetched, u.sumsDisk, u.firstSegment = a.Sums, disk, segment
 	}
-	clear(into[copy(into[:], u.fetched[segment-u.firstSegment]):])
-	return nil
+	return u.fetched[segment-u.firstSegment], nil
 }
 
 func (u *update) Data(disk int, data []byte, offset int64, sums []cbt.Sum) error {
@@ -160,7 +182,11 @@ func (u *update) Data(disk int, data []byte, offset int64, sums []cbt.Sum) error
 		if len(sums) > 0 {
 			e.Sum, sums = sums[0], sums[1:]
 		}
-		if err := u.add(e, block); err != nil {
+		has, err := u.has(&e, block)
+		if err == nil && !has {
+			err = u.add(e, block)
+		}
+		if err != nil {
 			return err
 		}
 		offset += cbt.BlockBytes
@@ -198,12 +224,12 @@ func (u *update) flush() error {
 	u.requests.Go(func() {
 		defer func() { <-u.l.slots }()
 		compressed := buffers.Get().(*[MaxChunkBytes]byte)
-		body := batchEncoder().EncodeAll(batch[:used], compressed[:0])
-		buffers.Put(batch)
+		body := encodeBatch(batch[:used], compressed[:0])
 		u.l.pace(u.ctx, len(body))
 		if _, err := u.l.postData(u.ctx, fmt.Sprintf("standby/blocks/%s/%s", u.guest, u.id), body); err != nil {
 			u.fail(err)
-		} else { // after an error the HTTP client may still be reading it
+		} else { // after an error the HTTP client may still be reading them
+			buffers.Put(batch)
 			buffers.Put(compressed)
 		}
 	})

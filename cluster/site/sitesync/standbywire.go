@@ -3,8 +3,10 @@ package sitesync
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 
+	"github.com/klauspost/compress"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
@@ -13,7 +15,8 @@ import (
 )
 
 // An update of a standby is a BeginRequest, any number of SumsRequests, batches of blocks in any order, and a
-// CommitRequest. A batch is a zstd frame of extents, each followed by its data unless that is zeros.
+// CommitRequest. A batch has extents, each followed by its data unless that is zeros. It is sent as a zstd frame, or as
+// it is: the first extent's disk number is never zstd's magic number.
 
 // BeginRequest begins an update of a guest's standby.
 type BeginRequest struct {
@@ -72,11 +75,24 @@ func appendExtent(batch []byte, e extent, data []byte) []byte {
 	return append(batch, data...)
 }
 
-// eachExtent calls do for the extents of a compressed batch. data is nil for zeros.
-func eachExtent(compressed []byte, do func(e extent, data []byte) error) error {
-	buf := buffers.Get().(*[MaxChunkBytes]byte)
-	defer buffers.Put(buf)
-	batch, err := batchDecoder().DecodeAll(compressed, buf[:0])
+// encodeBatch may use a buffer. It does not copy a batch that looks encrypted or compressed throughout.
+func encodeBatch(batch, buffer []byte) []byte {
+	const sampleBytes, minCompressibility = 2 << 10, 0.1
+	for block := range slices.Chunk(batch, cbt.BlockBytes) {
+		if compress.Estimate(block[:min(len(block), sampleBytes)]) > minCompressibility {
+			return batchEncoder().EncodeAll(batch, buffer)
+		}
+	}
+	return batch
+}
+
+// eachExtent calls do for the extents of an encoded batch. data is nil for zeros.
+func eachExtent(batch []byte, do func(e extent, data []byte) error) (err error) {
+	if new(zstd.Header).Decode(batch) == nil {
+		buf := buffers.Get().(*[MaxChunkBytes]byte)
+		defer buffers.Put(buf)
+		batch, err = batchDecoder().DecodeAll(batch, buf[:0])
+	}
 	for len(batch) > 0 && err == nil {
 		var e extent
 		if _, err := binary.Decode(batch, binary.LittleEndian, &e); err != nil {
