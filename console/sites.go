@@ -24,6 +24,8 @@ type (
 	SiteMapping = site.Mapping
 	// SiteMoveStatus is the progress of a planned move.
 	SiteMoveStatus = site.Move
+	// SiteMovePhase is how far it has got.
+	SiteMovePhase = site.Phase
 	// SiteTest is the report of a site test, and SiteTestedGuest a guest's part in it.
 	SiteTest        = site.Test
 	SiteTestedGuest = site.TestedGuest

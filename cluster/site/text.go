@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // Waits reports whether the guest has yet to be restored.
@@ -12,6 +14,8 @@ func (g Taken) Waits() bool { return !g.Done && g.Error == "" }
 // Description describes a guest's progress in a site failover.
 func (g Taken) Description() string {
 	switch {
+	case g.Deleted:
+		return "skipped: " + g.Error
 	case g.Error != "":
 		return "failover failed: " + g.Error
 	case g.Standby && !g.Done && !g.Stopped:
@@ -70,7 +74,7 @@ func (t Status) Description(c Copy) string {
 	case t.Move.Active():
 		return "moving: " + t.Move.Description()
 	case t.Paused:
-		return "not sent until `pollux site move " + t.ReturnOf + "`"
+		return "not sent until `pollux site move " + textfmt.Shell(t.ReturnOf) + "`"
 	case !t.TakenOver.IsZero():
 		return "the site was failed over at " + t.TakenOver.UTC().Format("2006-01-02 15:04 UTC")
 	case t.Revoked:

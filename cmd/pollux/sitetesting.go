@@ -23,7 +23,7 @@ func (p *app) siteTestCommand() *cobra.Command {
 	var wait jobWaitFlags
 	var report bool
 	cmd := &cobra.Command{
-		Use: "test NAME", Short: "Rehearse a site failover on an isolated network",
+		Use: "test NAME", Short: "Test a site failover on an isolated network",
 		Long: `Boots another site's guests from their standby disks, in start order, on an isolated network where they reach each other.
 It runs the probes of their drill schedules, prints a report, and discards what they wrote. Copies continue meanwhile. Run it
 on the host that stores the copies.

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/ipc/forkwire"
 )
 
 // copiers is the maximum number of CPUs that copy memory. More would only wait for memory bandwidth.
@@ -41,13 +43,13 @@ func (c *Copy) Refresh(check func() error) error {
 	errs := make([]error, min(runtime.GOMAXPROCS(0), copiers))
 	for i := range errs {
 		all.Go(func() {
-			buf := make([]byte, piece)
+			buf := make([]byte, forkwire.MaxReadBytes)
 			for errs[i] == nil {
-				off := next.Add(piece) - piece
+				off := next.Add(forkwire.MaxReadBytes) - forkwire.MaxReadBytes
 				if off >= c.source.Size() {
 					return
 				}
-				errs[i] = cmp.Or(check(), c.refresh(buf[:min(piece, c.source.Size()-off)], off))
+				errs[i] = cmp.Or(check(), c.refresh(buf[:min(forkwire.MaxReadBytes, c.source.Size()-off)], off))
 			}
 			next.Store(c.source.Size()) // stops the other goroutines
 		})

@@ -6,10 +6,12 @@ import (
 	"io"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/ipc/forkwire"
 )
 
 func TestACopyFollowsTheMemory(t *testing.T) {
-	memory := make([]byte, 9*piece+unit)
+	memory := make([]byte, 9*forkwire.MaxReadBytes+unit)
 	c, err := NewCopy(io.NewSectionReader(bytes.NewReader(memory), 0, int64(len(memory))))
 	if err != nil {
 		t.Fatal(err)
@@ -17,7 +19,11 @@ func TestACopyFollowsTheMemory(t *testing.T) {
 	defer c.Close()
 	for round, change := range []func(){
 		func() { _, _ = rand.NewChaCha8([32]byte{}).Read(memory[unit:]) },
-		func() { clear(memory[piece : 2*piece]); memory[0]++; memory[len(memory)-1]++ },
+		func() {
+			clear(memory[forkwire.MaxReadBytes : 2*forkwire.MaxReadBytes])
+			memory[0]++
+			memory[len(memory)-1]++
+		},
 	} {
 		change()
 		if err := c.Refresh(func() error { return nil }); err != nil {

@@ -3,6 +3,8 @@ package fork
 import (
 	"errors"
 	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/ipc/forkwire"
 )
 
 // ErrFull ends a fork that has written too much.
@@ -22,7 +24,7 @@ type Disk struct {
 // Disks creates the fork's disks, in the guest's order. It is called once.
 func (f *Fork) Disks() ([]*Disk, error) {
 	var all []*Disk
-	for volume := firstDisk; volume < len(f.Sizes); volume++ {
+	for volume := forkwire.FirstDisk; volume < len(f.Sizes); volume++ {
 		overlay, err := newLayer()
 		if err != nil {
 			return nil, err
@@ -48,7 +50,7 @@ func (d *Disk) access(do func([]byte, int64) error, p []byte, off int64) (int, e
 	d.f.diskMu.Lock()
 	defer d.f.diskMu.Unlock()
 	if off < 0 || off > d.Size()-int64(len(p)) {
-		d.f.end(fmt.Errorf("%d bytes at %d are not on disk %d of the fork", len(p), off, d.volume-firstDisk))
+		d.f.end(fmt.Errorf("%d bytes at %d are not on disk %d of the fork", len(p), off, d.volume-forkwire.FirstDisk))
 	} else if err := do(p, off); err != nil {
 		d.f.end(err)
 	}

@@ -13,7 +13,7 @@
 //     outlives the processes.
 //
 // A guest without a replica is forked from a Copy of its memory, for which it is paused. A site test boots forks from
-// standby disks (ServeDisks).
+// standby disks (forkwire.ServeDisks).
 //
 // A private mapping of the replica's memory would avoid the copy. But the fork would have to touch each page before the
 // replica may overwrite it, so the guest's output would wait for the fork's process in each epoch.

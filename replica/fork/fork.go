@@ -9,6 +9,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/pollux-ha/pollux/cluster/ipc/forkwire"
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
@@ -17,6 +18,9 @@ var (
 	ErrOriginGone     = errors.New("the replica's process is no longer responding")
 	errInvalidMessage = errors.New("the replica's process sent an invalid message")
 )
+
+// Snapshot is the state that a fork starts from.
+type Snapshot = forkwire.Snapshot
 
 // Fork is a replica as of one epoch, for another process. Its methods are safe for concurrent use.
 type Fork struct {
@@ -47,7 +51,7 @@ func Open(conn io.ReadWriter, bufferBytes int64) (*Fork, error) {
 	if _, err := io.ReadFull(conn, body); err != nil {
 		return nil, ErrOriginGone
 	}
-	if h.Kind != msgSnapshot || json.Unmarshal(body, &f.Snapshot) != nil || len(f.Sizes) < firstDisk {
+	if h.Kind != forkwire.KindSnapshot || json.Unmarshal(body, &f.Snapshot) != nil || len(f.Sizes) < forkwire.FirstDisk {
 		return nil, errInvalidMessage
 	}
 	f.alive, f.end = context.WithCancelCause(context.Background())
@@ -65,13 +69,13 @@ func (f *Fork) Done() <-chan struct{} { return f.alive.Done() }
 func (f *Fork) Err() error { return context.Cause(f.alive) }
 
 // next reads a header. A notice that the fork was dropped is returned as an error.
-func (f *Fork) next() (h header, err error) {
+func (f *Fork) next() (h forkwire.Header, err error) {
 	switch err := binary.Read(f.conn, binary.LittleEndian, &h); {
 	case err != nil:
 		return h, ErrOriginGone
-	case h.Bytes > maxMessageBytes:
+	case h.Bytes > forkwire.MaxMessageBytes:
 		return h, errInvalidMessage
-	case h.Kind != msgDropped:
+	case h.Kind != forkwire.KindDropped:
 		return h, nil
 	}
 	why := make([]byte, h.Bytes)
@@ -95,9 +99,9 @@ func (f *Fork) listen() error {
 			return errInvalidMessage
 		}
 		switch {
-		case h.Kind == msgZeros && h.Bytes == 0:
+		case h.Kind == forkwire.KindZeros && h.Bytes == 0:
 			clear(p)
-		case h.Kind == msgData && int(h.Bytes) == len(p):
+		case h.Kind == forkwire.KindData && int(h.Bytes) == len(p):
 			if _, err := io.ReadFull(f.conn, p); err != nil {
 				return ErrOriginGone
 			}
@@ -113,10 +117,10 @@ func (f *Fork) read(volume int, p []byte, off int64) error {
 	f.requestMu.Lock()
 	defer f.requestMu.Unlock()
 	for len(p) > 0 && f.Err() == nil {
-		n := min(len(p), piece)
+		n := min(len(p), forkwire.MaxReadBytes)
 		f.wanted <- p[:n]
 		// If this fails the origin is gone, and listen finds out why.
-		_ = binary.Write(f.conn, binary.LittleEndian, request{uint32(volume), uint32(n), off})
+		_ = binary.Write(f.conn, binary.LittleEndian, forkwire.Request{Volume: uint32(volume), Bytes: uint32(n), Offset: off})
 		select {
 		case <-f.answered:
 		case <-f.listenDone:
@@ -127,7 +131,9 @@ func (f *Fork) read(volume int, p []byte, off int64) error {
 }
 
 // ReadDisk reads from a disk as of the snapshot, without the fork's own writes.
-func (f *Fork) ReadDisk(disk int, p []byte, off int64) error { return f.read(firstDisk+disk, p, off) }
+func (f *Fork) ReadDisk(disk int, p []byte, off int64) error {
+	return f.read(forkwire.FirstDisk+disk, p, off)
+}
 
 // Memory returns the guest's memory, as an alternative to CopyMemory. It can be read only once, sequentially and in
 // whole pages.
@@ -136,7 +142,7 @@ func (f *Fork) Memory() io.ReaderAt { return forkedMemory{f} }
 type forkedMemory struct{ f *Fork }
 
 func (m forkedMemory) ReadAt(p []byte, off int64) (int, error) {
-	if err := m.f.read(memoryVolume, p, off); err != nil {
+	if err := m.f.read(forkwire.MemoryVolume, p, off); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -145,13 +151,13 @@ func (m forkedMemory) ReadAt(p []byte, off int64) (int, error) {
 // CopyMemory copies the guest's memory into zeroed memory, without touching zero pages. It can be called only once.
 // progress gets the number of bytes copied.
 func (f *Fork) CopyMemory(into []byte, progress func(done int64)) error {
-	if int64(len(into)) != f.Sizes[memoryVolume] {
-		return fmt.Errorf("the replica has %d bytes of memory, and its fork %d", f.Sizes[memoryVolume], len(into))
+	if int64(len(into)) != f.Sizes[forkwire.MemoryVolume] {
+		return fmt.Errorf("the replica has %d bytes of memory, and its fork %d", f.Sizes[forkwire.MemoryVolume], len(into))
 	}
-	buf := make([]byte, piece)
-	for off := 0; off < len(into); off += piece {
-		p := buf[:min(piece, len(into)-off)]
-		if err := f.read(memoryVolume, p, int64(off)); err != nil {
+	buf := make([]byte, forkwire.MaxReadBytes)
+	for off := 0; off < len(into); off += forkwire.MaxReadBytes {
+		p := buf[:min(forkwire.MaxReadBytes, len(into)-off)]
+		if err := f.read(forkwire.MemoryVolume, p, int64(off)); err != nil {
 			return err
 		}
 		for at := 0; at < len(p); at += unit {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/ipc/forkwire"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/cpuyield"
 	"github.com/pollux-ha/pollux/replica/store"
@@ -166,7 +167,7 @@ func (o *Origin) Serve() error {
 	})
 	o.drop(o.answer())
 	why := context.Cause(o.alive)
-	_ = writeMessage(o.conn, msgDropped, []byte(why.Error())) // the fork may be gone
+	_ = forkwire.WriteMessage(o.conn, forkwire.KindDropped, []byte(why.Error())) // the fork may be gone
 	<-cleanedUp
 	return why
 }
@@ -177,9 +178,9 @@ func (o *Origin) answer() error {
 	}
 	runtime.LockOSThread() // cpuyield measures this thread's run queue delay
 	defer runtime.UnlockOSThread()
-	yielder, buf := cpuyield.New(&cpuyield.Thread{}, fencing.Boot), make([]byte, piece)
+	yielder, buf := cpuyield.New(&cpuyield.Thread{}, fencing.Boot), make([]byte, forkwire.MaxReadBytes)
 	for {
-		var r request
+		var r forkwire.Request
 		if err := binary.Read(o.conn, binary.LittleEndian, &r); err != nil {
 			return errGone
 		}
@@ -194,7 +195,7 @@ func (o *Origin) answer() error {
 		if err != nil {
 			return err
 		}
-		if writeData(o.conn, p) != nil {
+		if forkwire.WriteData(o.conn, p) != nil {
 			return errGone
 		}
 	}
@@ -212,7 +213,7 @@ func (o *Origin) sendSnapshot() error {
 		}
 		m.Sizes, m.Tracked = o.sizes(), o.tracked
 		body, err := json.Marshal(m)
-		if err == nil && writeMessage(o.conn, msgSnapshot, body) != nil {
+		if err == nil && forkwire.WriteMessage(o.conn, forkwire.KindSnapshot, body) != nil {
 			return errGone
 		}
 		return err
@@ -221,17 +222,17 @@ func (o *Origin) sendSnapshot() error {
 
 // read reads as of the snapshot. It takes no lock: a unit that is overwritten meanwhile was saved before, and the saved
 // units are consulted last.
-func (o *Origin) read(r request, buf []byte) ([]byte, error) {
-	if r == (request{Volume: trafficVolume, Bytes: trafficPiece}) && o.traffic != nil {
+func (o *Origin) read(r forkwire.Request, buf []byte) ([]byte, error) {
+	if r == (forkwire.Request{Volume: trafficVolume, Bytes: trafficPiece}) && o.traffic != nil {
 		return o.traffic.take(buf[:trafficPiece]), nil
 	}
-	if !r.isWithin(o.sizes()) || r.Volume == memoryVolume && (r.Offset != o.copied.Load() || r.Bytes%unit != 0) {
-		return nil, r.refusal()
+	if !r.IsWithin(o.sizes()) || r.Volume == forkwire.MemoryVolume && (r.Offset != o.copied.Load() || r.Bytes%unit != 0) {
+		return nil, r.Refusal()
 	}
 	p := buf[:r.Bytes]
 	var err error
-	if r.Volume != memoryVolume {
-		_, err = o.View.Disks[r.Volume-firstDisk].ReadAt(p, r.Offset)
+	if r.Volume != forkwire.MemoryVolume {
+		_, err = o.View.Disks[r.Volume-forkwire.FirstDisk].ReadAt(p, r.Offset)
 	} else if _, err = o.memory.ReadAt(p, r.Offset); err == nil {
 		err = o.kept.overlay(p, r.Offset)
 		o.copied.Add(int64(r.Bytes))

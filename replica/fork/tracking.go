@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/pollux-ha/pollux/cluster/ipc/forkwire"
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
@@ -22,8 +23,8 @@ func (a *allocation) segment() int64 { return int64(binary.LittleEndian.Uint64(a
 // Track lets the fork request holes and checksums. It must precede Begin.
 func (o *Origin) Track() { o.tracked = true }
 
-func (o *Origin) answerTracking(r request, pace func()) ([]byte, error) {
-	disks, disk := o.View.Disks, int(r.Volume%asksSums)-firstDisk
+func (o *Origin) answerTracking(r forkwire.Request, pace func()) ([]byte, error) {
+	disks, disk := o.View.Disks, int(r.Volume%asksSums)-forkwire.FirstDisk
 	if disk < 0 || disk >= len(disks) || r.Offset < 0 || r.Offset > disks[disk].Size()/cbt.SegmentBytes {
 		return nil, fmt.Errorf("the fork asks about segment %d of disk %d, which does not exist", r.Offset, disk)
 	}

@@ -60,15 +60,15 @@ func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {
 	return s.d.Guests().Sites.Heartbeat(r.Context(), t, g), nil
 }
 
-// siteCall declares a call of another site whose request is JSON.
-func siteCall[Q any](s *Server, path string, answer func(*sitesync.Sites, context.Context, *site.Site, Q) sitesync.Answer, summary string) endpoint {
-	return post[Q, sitesync.Answer](depositPath+path, s.deposit(func(r *http.Request, t *site.Site) (any, error) {
+// siteCall handles a call of another site whose request is JSON.
+func siteCall[Q any](s *Server, answer func(*sitesync.Sites, context.Context, *site.Site, Q) sitesync.Answer) func(*http.Request) (any, error) {
+	return s.deposit(func(r *http.Request, t *site.Site) (any, error) {
 		var q Q
 		if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
 			return nil, console.Errorf(console.CodeInvalid, "the request can't be read: %v", err)
 		}
 		return answer(s.d.Guests().Sites, r.Context(), t, q), nil
-	}), "Between sites: "+summary)
+	})
 }
 
 func (s *Server) putBlocks(r *http.Request, t *site.Site) (any, error) {

@@ -41,7 +41,8 @@ func crowd(guests int) view {
 			{Name: "w", Role: "witness", State: "gone"},
 		},
 	}}
-	v.Sites = []site.Status{{Settings: site.Settings{Name: "north", From: &site.From{}}, Copies: []site.Copy{{Guest: "lab", Time: time.Unix(3000, 0), Overdue: true}}}}
+	v.Sites = []site.Status{{Settings: site.Settings{Name: "north", From: &site.From{}}, Copies: []site.Copy{{Guest: "lab", Time: time.Unix(3000, 0), Overdue: true,
+		Standby: &site.Standby{ID: "1", Time: time.Unix(4000, 0), Problem: "no bridge"}}}}}
 	v.Forecast = &console.Forecast{Hosts: []console.HostLoss{{Host: "a", MemoryBytes: 64, TakenBytes: 48, Bare: []string{"db"}, Fixed: []string{"lab"}, MissingBytes: 16}, {Host: "b", Away: true}}}
 	v.Alarms = []alarms.Alarm{{Code: "guest-down", Severity: alarms.Critical, Guest: "db"}, {Code: "guest-down", Severity: alarms.Critical, Guest: "db"}}
 	v.Readiness = readiness.Cluster{Losses: []readiness.Loss{{Member: "a"}, {Member: "w", Harmless: true}}}
@@ -108,6 +109,8 @@ func TestMetrics(t *testing.T) {
 		`pollux_guest_backup_bytes{guest="guest-1"} 4096`,
 		`pollux_site_copy_timestamp_seconds{site="north",direction="from",guest="lab"} 3000`,
 		`pollux_site_copy_overdue{site="north",direction="from",guest="lab"} 1`,
+		`pollux_site_standby_timestamp_seconds{site="north",direction="from",guest="lab"} 4000`,
+		`pollux_site_standby_ready{site="north",direction="from",guest="lab"} 0`,
 		`pollux_guest_backup_duration_seconds{guest="guest-1"} 2.5`,
 		`pollux_guest_backup_deadline_timestamp_seconds{guest="guest-1"} 2000`,
 		`pollux_guest_export_room_used_ratio{guest="guest-1"} 0.25`,

@@ -40,7 +40,7 @@ var RenameGuest = declare(Declaration{
 	Audit: logged("rename", "renamed", "{guest}[ to {new_name}]", opinfo.Forwarded),
 }, func(c *call, q *console.RenameRequest, g *console.Guest) (action, error) {
 	sent, err := c.Sites.CheckRename(&c.before)
-	if err := cmp.Or(c.Register.CheckRename(c.before, q.NewName), c.Catalog.CheckRename(c.name, q.NewName), err); err != nil {
+	if err := cmp.Or(err, c.Register.CheckRename(c.before, q.NewName), c.Catalog.CheckRename(c.name, q.NewName)); err != nil {
 		return nil, err
 	}
 	planned := c.Backups.State(&c.before).Plan != nil

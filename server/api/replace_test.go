@@ -19,7 +19,8 @@ var replacesNothing = map[string]string{
 		/guests/{name}/rename /guests/{name}/reset /guests/{name}/restore /guests/{name}/resume /guests/{name}/revert /guests/{name}/screen /guests/{name}/start
 		/guests/{name}/stop /guests/{name}/stop-drill /guests/{name}/support /guests/{name}/suspend /guests/{name}/switchover
 		/fence/test /host-shutdown /members/{name}/forget-storage /members/{name}/link /members/{name}/purge-storage /members/{name}/replace
-		/members/{name}/purge-deleted /members/{name}/reset /members/{name}/survey /receivers/{name}/test /seals/archive /sites/{name}/takeover /tasks/{id}/stop /trials`,
+		/members/{name}/purge-deleted /members/{name}/reset /members/{name}/survey /receivers/{name}/test /seals/archive /sites/{name}/takeover
+		/sites/{name}/move /sites/{name}/test /tasks/{id}/stop /trials`,
 	"it only adds or removes": `
 		/alarms/{id}/acknowledge /certificates/copy /encryption/enable /encryption/keys /guests /guests/{name}/clone /guests/{name}/scan-backups
 		/guests/{name}/snapshot /holds /holds/release /images/{name} /images/{name}/import /incidents/{id}/acknowledge /memory-errors /qualifications

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/site/sitesync"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/server/api/openapi"
@@ -96,12 +97,12 @@ func (s *Server) endpoints() []endpoint {
 		get[[]console.Image]("/api/v1/images", everyUser, s.images, "List the images of the library"),
 		get[[]console.Site]("/api/v1/sites", everyUser, s.sites, "List the sites that send or receive copies"),
 		post[sitesync.Greeting, sitesync.Answer]("/api/v1/deposit/greet", s.deposit(s.greetSite), "Between sites: test the token, and check for a site failover"),
-		siteCall(s, "offer", (*sitesync.Sites).Offer, "offer a copy"),
-		siteCall(s, "standby/begin", (*sitesync.Sites).BeginStandby, "begin an update of standby disks"),
-		siteCall(s, "standby/sums", (*sitesync.Sites).StandbySums, "get the checksums of standby disks"),
+		post[backupstore.Manifest, sitesync.Answer]("/api/v1/deposit/offer", siteCall(s, (*sitesync.Sites).Offer), "Between sites: offer a copy"),
+		post[sitesync.BeginRequest, sitesync.Answer]("/api/v1/deposit/standby/begin", siteCall(s, (*sitesync.Sites).BeginStandby), "Between sites: begin an update of standby disks"),
+		post[sitesync.SumsRequest, sitesync.Answer]("/api/v1/deposit/standby/sums", siteCall(s, (*sitesync.Sites).StandbySums), "Between sites: get the checksums of standby disks"),
 		post[any, sitesync.Answer]("/api/v1/deposit/standby/blocks/{guest}/{id}", s.deposit(s.putBlocks), "Between sites: send changed blocks").consumes(octets),
-		siteCall(s, "standby/commit", (*sitesync.Sites).CommitStandby, "complete an update of standby disks"),
-		siteCall(s, "move", (*sitesync.Sites).AnswerMove, "start the guests of a planned move"),
+		post[sitesync.CommitRequest, sitesync.Answer]("/api/v1/deposit/standby/commit", siteCall(s, (*sitesync.Sites).CommitStandby), "Between sites: complete an update of standby disks"),
+		post[sitesync.MoveRequest, sitesync.Answer]("/api/v1/deposit/move", siteCall(s, (*sitesync.Sites).AnswerMove), "Between sites: start the guests of a planned move"),
 		post[any, sitesync.Answer]("/api/v1/deposit/bytes/{guest}/{sum}/{at}", s.deposit(s.putCopy), "Between sites: send a part of a copy").consumes(octets),
 		post[any, sitesync.Answer]("/api/v1/deposit/sums/{guest}/{sum}/{at}", s.deposit(s.followRecipe), "Between sites: reuse blocks that the receiver already has").consumes(octets),
 		get[map[string]bool]("/livez", nil, s.live, "Check that the daemon is running"),

@@ -254,6 +254,11 @@ func (o siteOperator) Start(ctx context.Context, guest, operator string) error {
 	return o.s.d.Guests().Control.Start(ctx, guest, guests.StartOptions{Operator: operator, InTurn: true})
 }
 
+func (o siteOperator) SetHardware(ctx context.Context, guest string, h raftstate.Hardware, operator string) error {
+	_, err := o.s.d.Guests().Register.SetHardware(ctx, guest, h, operator)
+	return err
+}
+
 func (o siteOperator) Snapshot(ctx context.Context, guest, name, note, operator string) error {
 	request := diskjobs.Request{Kind: hostinfo.JobSnapshot, Guest: guest, From: diskjobs.Origin{Guest: guest}, Snapshot: name, Note: note, Operator: operator}
 	p, err := o.s.d.Guests().Restores.Plan(ctx, guests.RestoreOptions{Request: request})

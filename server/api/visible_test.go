@@ -52,10 +52,16 @@ var seen = map[string]string{
 		images.Status: Guests
 		site.Copy: Error Guest
 		site.From: Directory Host ReuseBackups
+		site.Mapping: Bridges CPU Storage
+		site.Move: Error Host ID Operator Phase Waiting
 		site.Settings: Name
-		site.Status: Revision
+		site.Standby: Cluster Error ID Problem
+		site.Status: ReturnOf Revision TestProblem
+		site.Test: ID Operator Reason State
+		site.TestPlan: Guests Schedule Zone
+		site.TestedGuest: Guest Reason State Test
 		site.Taken: Error Guest Warnings
-		site.To: Address Guests
+		site.To: Address Guests ReturnAddress ReturnHost
 		console.Account: Session
 		console.CPU: Brand Features Kernel Level MSRList Microcode Policy Problem Vendor XCR0
 		console.CertificateTimes: Serial

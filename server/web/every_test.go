@@ -131,6 +131,9 @@ var given = map[string]struct {
 	"DELETE /api/v1/images/{name}":               {"/images/debian-12.iso/do/delete", nil, "/images", `href="/images/debian-12.iso/do/delete"`},
 	"POST /api/v1/sites":                         {"/sites/new/do/new-send", url.Values{"site": {"x"}, "address": {"c:1"}}, "/sites", `href="/sites/new/do/new-send"`},
 	"DELETE /api/v1/sites/{name}":                {"/sites/north/do/remove", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/remove"`},
+	"POST /api/v1/sites/{name}/test":             {"/sites/north/do/test", url.Values{"guests": {"lab"}}, "/sites", `href="/sites/north/do/test"`},
+	"POST /api/v1/sites/{name}/move":             {"/sites/south/do/move", url.Values{"name": {"south"}}, "/sites", `href="/sites/south/do/move"`},
+	"DELETE /api/v1/sites/{name}/move":           {"/sites/east/do/cancel-move", url.Values{}, "/sites", `href="/sites/east/do/cancel-move"`},
 	"POST /api/v1/sites/{name}/revoke":           {"/sites/north/do/revoke", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/revoke"`},
 	"POST /api/v1/sites/{name}/takeover":         {"/sites/north/do/takeover", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/takeover"`},
 }

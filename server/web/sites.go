@@ -98,7 +98,7 @@ var siteActions = actionSet[console.Site]{
 			}},
 		{ID: "revoke", Title: "Revoke token", Typed: true, gone: true, applies: func(t console.Site) bool { return retainsCopiesHere(t) && !t.Revoked },
 			Notice: "%[1]s can no longer upload site copies. Existing copies are kept and remain available for site failover.", call: bind(api.RevokeSite, noSiteFields)},
-		{ID: "remove", Title: "Remove", Typed: true, gone: true, applies: func(t console.Site) bool { return t.ReturnOf == "" },
+		{ID: "remove", Title: "Remove", Typed: true, gone: true,
 			Notice: "Stops sending site copies to %[1]s and receiving them from it. No files are deleted.", call: bind(api.RemoveSite, noSiteFields)},
 	}...),
 }

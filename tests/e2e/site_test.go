@@ -66,7 +66,7 @@ func TestTwentyGuestsFailOverAndBack(t *testing.T) {
 		p.addLedger(name(n), n, "--disk", "size=16M", "--hosts", map[bool]string{true: "a,b", false: "a"}[n == 0])
 	}
 	north.run("guest", "set", "g01", "--start-after", "g02")
-	north.run("guest", "snapshot", "schedule", "g01", "--when", "every 1m", "--keep", "1h", "--lock", "1h")
+	north.run("guest", "snapshot", "schedule", "g01", "--when", "every 1m", "--keep", "20m", "--lock", "20m")
 	p.link("--rpo", "15s")
 	each("SET", "k", "sent")
 	p.awaitStandbys(guests)
@@ -120,6 +120,56 @@ func TestTwentyGuestsFailOverAndBack(t *testing.T) {
 	p.awaitAlarm(north, alarms.SiteTakenOver, false)
 	north.run("site", "move", "south", "--yes")
 	expect("back")
+}
+
+// Changes of a guest's hardware follow it in both directions, and moves leave nothing behind.
+func TestMovesWithChangedHardware(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	p := newSitePair(t, "")
+	north, south := p.north[0], p.south
+	p.addLedger("g", 0, "--disk", "size=16M", "--disk", "size=8M", "--hosts", "a,b")
+	p.link("--rpo", "5s")
+	expect := func(h siteHost, value, want string) {
+		t.Helper()
+		if got := p.ask(0, "GETSET", "k", h.Name).Text; got != value {
+			t.Errorf("on %s it has %q, not %q", h.Name, got, value)
+		}
+		g, err := console.NewClient(h.socket).Guest(t.Context(), "g")
+		p.must(err)
+		if got := fmt.Sprint(g.Spec.MemoryBytes>>20, g.Spec.DiskBytes(), len(g.Spec.Nets)); got != want {
+			t.Errorf("on %s it has the hardware %s, not %s", h.Name, got, want)
+		}
+	}
+	change := func(h siteHost, options ...string) {
+		h.run("guest", "stop", "g", "--yes")
+		h.run(append([]string{"guest", "set", "g"}, options...)...)
+		h.run("guest", "start", "g")
+	}
+	p.ask(0, "SET", "k", "a")
+	north.run("site", "move", "south", "--yes")
+	expect(south, "a", "32 [16777216 8388608] 1")
+	if out, err := south.try("guest", "rename", "g", "h"); err == nil || !strings.Contains(fmt.Sprint(out, err), "knows it by this name") {
+		t.Errorf("a rename at the other site: %v\n%s", err, out)
+	}
+	p.await("the return link", func() bool { return south.site("north-return").To != nil })
+	p.addLedger("new", 1, "--disk", "size=16M", "--hosts", "a")
+	p.ask(1, "PING")
+
+	change(south, "--memory", "48M", "--remove-disk", "1", "--add-net", "bridge=office", "--yes")
+	south.run("site", "move", "north", "--yes")
+	expect(north, "s", "48 [16777216] 2")
+	if points := north.run("guest", "restore-points", "g"); strings.Contains(points, "unsent") {
+		t.Errorf("after planned moves:\n%s", points)
+	}
+
+	change(north, "--memory", "64M", "--disk-size", "0=32M", "--add-disk", "size=4M")
+	p.ask(0, "PING")
+	p.awaitStandbys(2)
+	p.powerOff(p.north...)
+	south.run("site", "takeover", "north", "--yes")
+	expect(south, "a", "64 [33554432 4194304] 2")
 }
 
 func TestSiteTest(t *testing.T) {

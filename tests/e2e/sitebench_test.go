@@ -1,13 +1,14 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -135,7 +136,7 @@ func (p *sitePair) addFilledLedger(name string, number int, dataBytes int64, hos
 	p.ask(number, "SET", "k", "v")
 }
 
-// The time from `site takeover` until a guest responds, which includes finding its site silent if that was just lost.
+// The time from `site takeover` until a guest responds.
 func TestBenchSiteStart(t *testing.T) {
 	if !benchSession(t) {
 		return
@@ -149,28 +150,40 @@ func TestBenchSiteStart(t *testing.T) {
 	for p.south.oldestStandby("north", len(sizes)).IsZero() { // it takes longer than await allows on a slow disk
 		time.Sleep(time.Second)
 	}
+	p.powerOff(p.north...)
+	p.south.run("site", "takeover", "north", "--dry-run") // it waits for an update that is being applied
+	p.powerOff(p.south)
+
+	// Each round begins with the south's state of this moment. The disks are moved, and get their modification times back.
+	state, saved, modified := filepath.Join(p.south.Dir, "state"), t.TempDir(), map[int]time.Time{}
+	standby := func(n int) string { return filepath.Join(state, "standby", "north", fmt.Sprint("g", n), "disk0.raw") }
+	aside := func(n int) string { return filepath.Join(saved, fmt.Sprint(n)) }
+	for n := range sizes {
+		info, err := os.Stat(standby(n))
+		p.must(err)
+		modified[n] = info.ModTime()
+		p.must(os.Rename(standby(n), aside(n)))
+	}
+	p.must(os.Rename(state, filepath.Join(saved, "state")))
 	times := make([][]time.Duration, len(sizes))
 	for range benchRuns(t) {
-		p.awaitStandbys(len(sizes))
-		p.powerOff(p.north...)
-		p.await("the south to find the north silent", func() bool {
-			out := p.south.run("site", "takeover", "north", "--dry-run")
-			return !slices.ContainsFunc([]string{"0s", "1s", "2s", "3s", "4s"}, func(age string) bool { return strings.Contains(out, "running "+age+" ago") })
-		})
+		p.must(exec.Command("cp", "-a", filepath.Join(saved, "state"), state).Run())
+		for n := range sizes {
+			p.must(cmp.Or(os.Rename(aside(n), standby(n)), os.Chtimes(standby(n), modified[n], modified[n])))
+		}
+		p.south.start()
+		p.insist(p.south, "site", "test", "north", "--dry-run")
 		for n := range slices.Backward(sizes) {
 			times[n] = append(times[n], timed(func() {
 				p.south.run("site", "takeover", "north", "--guest", fmt.Sprint("g", n), "--yes")
 				p.ask(n, "GET", "k")
 			}))
 		}
-		for _, h := range p.north {
-			h.start()
+		p.powerOff(p.south)
+		for n := range sizes {
+			p.must(os.Rename(filepath.Join(state, "guests", fmt.Sprint("g", n), "disk0.raw"), aside(n)))
 		}
-		p.await("the offer to take the guests back", func() bool { return p.south.site("north-return").Paused })
-		t.Logf("RESULT the move back took %.1f s", timed(func() { p.insist(p.south, "site", "move", "north", "--yes") }).Seconds())
-		for p.south.oldestStandby("north", len(sizes)).IsZero() {
-			time.Sleep(time.Second)
-		}
+		p.must(os.RemoveAll(state))
 	}
 	t.Logf("RESULT a guest answers after %v with 100 MiB (%v), and after %v with 20 GiB (%v)", median(times[0]), times[0], median(times[1]), times[1])
 }

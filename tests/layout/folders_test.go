@@ -14,7 +14,7 @@ var clusterLayers = []struct{ name, packages string }{
 	{"certificates", `pki pki/pkitest`},
 	{"users and sessions", `auth auth/passwd auth/sessions`},
 	{"host reports", `hostinfo`},
-	{"the protocol between daemon and data plane", `ipc`},
+	{"the protocol between daemon and data plane", `ipc ipc/forkwire`},
 	{"log sealing", `events/cosign`},
 	{"the configuration", `config`},
 	{"transport", `host/inventory net/addressbook net/gossip net/linkspeed net/rpc`},

@@ -69,6 +69,9 @@ func (s *Sites) withContact(t *site.Site, do func(*contact)) {
 
 // covers reports whether a site could take over a guest: the guest is sent there, or was sent there earlier.
 func (s *Sites) covers(t *site.Site, a *raftstate.Assignment) bool {
+	if from, linked := s.opposite(t); linked && t.Retains() && from.TakenOver.IsZero() && a.Created > from.Version && s.record(t, a.Guest).Created == 0 {
+		return false // it was created after the other guests had left
+	}
 	return t.To != nil && (s.sends(t, a) ||
 		slices.ContainsFunc(append(a.FormerNames(), a.Guest), func(name string) bool { return s.record(t, name).Created == a.Created }))
 }
@@ -117,7 +120,7 @@ func (s *Sites) Blocked(a raftstate.Assignment) string {
 }
 
 func moveReason(name string) string {
-	return fmt.Sprintf("the guest is moving to the site %s: to run it here, run `pollux site move %s --cancel`", name, name)
+	return fmt.Sprintf("the guest is moving to the site %s: `pollux site list` shows the progress", name)
 }
 
 // CheckRename refuses to rename a guest that a site has taken over, because the record of that is kept by name. sent is
@@ -125,6 +128,12 @@ func moveReason(name string) string {
 func (s *Sites) CheckRename(a *raftstate.Assignment) (sent bool, err error) {
 	if why := s.Blocked(*a); why != "" {
 		return true, errdefs.Errorf("%s", why)
+	}
+	for _, t := range s.all() {
+		if t.From != nil && t.From.Standby && t.Retains() && !s.record(&t, a.Guest).Taken.IsZero() {
+			return true, errdefs.Errorf("the guest has come from the site %s, which knows it by this name: rename it after its move back, "+
+				"or after `pollux site remove %s` if that site is gone", t.Name, textfmt.Shell(t.Name))
+		}
 	}
 	return slices.ContainsFunc(s.all(), func(t site.Site) bool { return s.covers(&t, a) }), nil
 }

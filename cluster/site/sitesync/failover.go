@@ -109,6 +109,7 @@ func (s *Sites) bestStep(ctx context.Context, t *site.Site, guest string, before
 	if !t.From.Standby || !before.IsZero() {
 		return s.step(ctx, t, guest, before)
 	}
+	s.catchUpHardware(ctx, t, guest)
 	step, err := s.standbyStep(t, guest)
 	if !t.Retains() && err != nil {
 		step.Error = err.Error()
@@ -118,6 +119,8 @@ func (s *Sites) bestStep(ctx context.Context, t *site.Site, guest string, before
 	}
 	retained := s.step(ctx, t, guest, before)
 	switch {
+	case errors.Is(err, standby.ErrEmpty) && retained.Error != "" && r.Time.IsZero():
+		retained.Error = err.Error()
 	case err == nil && (retained.Error != "" || !step.Time.Before(retained.Time)):
 		return step
 	case err != nil && step.Time.After(retained.Time) && retained.Error == "":

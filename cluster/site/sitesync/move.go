@@ -107,8 +107,8 @@ func (s *Sites) CheckMove(ctx context.Context, t *site.Site) (guests []string, e
 	case t.To == nil && t.TakenOver.IsZero():
 		return nil, errdefs.Errorf("the guests run at %s: run this command there", t.Name)
 	case t.To == nil:
-		return nil, errdefs.Errorf("%s has not offered to take its guests back: start its hosts, one of which needs an api_address. "+
-			"That needs standby disks here and a valid token there", t.Name)
+		return nil, errdefs.Errorf("%s has not offered to take its guests back yet. It does so within seconds if its hosts are up, "+
+			"one has an api_address, its token is valid, and this site keeps standby disks", t.Name)
 	case s.deps.Identity.Role() != pki.RoleHost:
 		return nil, errdefs.Errorf("a witness has no contact with other sites: run this command on a host")
 	case m.Active():

@@ -76,10 +76,14 @@ func (s *Sites) planMove(ctx context.Context, t *site.Site, q MoveRequest, accep
 			done = append(done, Step{Taken: site.Taken{Guest: guest, Done: true}})
 			continue
 		}
+		if a, exists := s.deps.Node.Guest(guest); !t.Retains() && !accepted && (!exists || !s.isParked(t, &a, "")) {
+			return nil, "", fmt.Errorf("%s: %w", guest, errNotParked)
+		}
 		step, missing := s.standbyStep(t, guest)
 		if step.Intent = site.Stopped; q.Guests[guest].Start {
 			step.Intent = site.Running
 		}
+		s.catchUpHardware(ctx, t, guest) // a pending change takes effect when the guest stops
 		preparing, failed := s.prepareParked(ctx, t, guest)
 		switch {
 		case accepted && missing != nil:

@@ -80,6 +80,7 @@ type receiver struct {
 	standbyBytes atomic.Int64
 	loaded       atomic.Bool // standbys has what an earlier daemon has left
 	recheck      atomic.Bool // whether the guests could start
+	adopting     sync.Mutex  // held in adoptHardware
 	finishing    sync.Map    // names of the guests in finishArrival
 
 	moving sync.Mutex // held while a MoveRequest is answered, and guards the IDs

@@ -106,7 +106,7 @@ func (s *Sites) testSteps(t *site.Site, only []string) (steps []Step, err error)
 	case !s.receivesHere(t):
 		return nil, errdefs.Errorf("the standby disks are on %s: run this command there", t.From.Host)
 	case !t.From.Standby:
-		return nil, errdefs.Errorf("a site test needs standby disks: enable them with `pollux site accept %s --standby`", t.Name)
+		return nil, errdefs.Errorf("a site test needs standby disks: enable them with `pollux site accept %s --standby`", textfmt.Shell(t.Name))
 	case !t.TakenOver.IsZero():
 		return nil, errdefs.Errorf("the guests of %s run here", t.Name)
 	case running != nil:

@@ -6,11 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
 )
 
@@ -38,23 +35,6 @@ func (s *Sites) Directed(name string, sending bool) (site.Site, error) {
 		return o, nil
 	}
 	return t, err
-}
-
-// isParked reports whether a guest stayed here, blocked, when it went to the site that a receiving link comes from. An
-// empty uuid matches any guest.
-func (s *Sites) isParked(from *site.Site, a *raftstate.Assignment, uuid string) bool {
-	to, linked := s.opposite(from)
-	if !linked || uuid != "" && !strings.EqualFold(uuid, s.deps.Catalog.Owner(*a).UUID) {
-		return false
-	}
-	return s.record(&to, a.Guest).TakenOver && s.covers(&to, a) && s.record(from, a.Guest).Taken.IsZero()
-}
-
-// Parked reports whether a site failover may replace the disks of an existing guest, and whether it must save them.
-func (s *Sites) Parked(from *site.Site, a *raftstate.Assignment) (parked, unsaved bool) {
-	to, _ := s.opposite(from)
-	r := s.record(&to, a.Guest)
-	return s.isParked(from, a, ""), !r.IsKept(a)
 }
 
 // openOpposite lets the guests come back after the site has taken over at a time.
@@ -163,45 +143,4 @@ func (s *Sites) holds(from *site.Site) map[string]time.Time {
 		}
 	}
 	return all
-}
-
-// prepareParked readies a guest that stayed here after it went to a site, for its return from there: it ends a start
-// that is blocked, and saves what the guest had written but not sent. It returns what is still in progress, or "".
-func (s *Sites) prepareParked(ctx context.Context, t *site.Site, guest string) (waiting string, err error) {
-	a, exists := s.deps.Node.Guest(guest)
-	to, linked := s.opposite(t)
-	operator := s.operator()
-	if !exists || !linked || operator == nil || !s.isParked(t, &a, "") {
-		return "", nil
-	}
-	r := s.record(&to, guest)
-	name := fmt.Sprintf("unsent-%s-%d", t.Follows.UTC().Format("20060102"), a.Term-a.CopyTerms)
-	_, busy := s.deps.DiskJobs.Running(guest)
-	switch {
-	case slices.ContainsFunc(a.ProcessIDs(), func(p raftstate.ProcessID) bool { return !a.IsGone(p) }):
-		return "", fmt.Errorf("it runs at both sites: stop it on %s with `pollux guest stop %s`, which gives up what it writes there", a.Primary.Host, guest)
-	case a.Desired != raftstate.DesiredStopped:
-		return "its blocked start is being cancelled", operator.Stop(ctx, guest, "site "+t.Name)
-	case a.Runs():
-		return "its blocked start is being cancelled", nil
-	case r.IsKept(&a):
-		return "", nil
-	case s.hasSnapshot(guest, name):
-		return "", s.update(ctx, &to, guest, func(r *site.Record) { r.Kept = &a.Term })
-	case !busy:
-		err = operator.Snapshot(ctx, guest, name, "what the guest had written here before its site failover", "site "+t.Name)
-	}
-	if err != nil {
-		return "", fmt.Errorf("what it wrote there before the site failover can't be saved: %w", err)
-	}
-	return "what it wrote there before the site failover is being saved", nil
-}
-
-func (s *Sites) hasSnapshot(guest, name string) bool {
-	for _, p := range s.deps.Catalog.List(guest) {
-		if p.Name == name && p.Damage == "" && p.MissingSince.IsZero() {
-			return true
-		}
-	}
-	return false
 }

@@ -105,13 +105,15 @@ func (l *client) fail(ctx context.Context, guest string, b *backupplan.Backup, w
 	damaged := refusal.Damaged || errors.Is(why, backupstore.ErrDamaged) // decryption finds it before the receiver can
 	err := l.update(ctx, l.to, guest, func(r *site.Record) {
 		text := textfmt.Short(why.Error(), maxErrorLength)
-		if r.Error == "" || refusal.Covers(guest, *r) && !r.TakenOver {
+		a, _ := l.deps.Node.Guest(guest)
+		taken := !r.TakenOver && refusal.Covers(guest, *r) && l.covers(l.to, &a)
+		if r.Error == "" || taken {
 			l.note(l.to, guest, "failed", map[string]any{"error": text})
 		}
-		if refusal.Covers(guest, *r) && !r.TakenOver {
+		if taken {
 			l.noteTakenOver(guest, *r, refusal.Answer)
 		}
-		r.Error, r.TakenOver = text, r.TakenOver || refusal.Covers(guest, *r)
+		r.Error, r.TakenOver = text, r.TakenOver || taken
 		if damaged {
 			r.Done, r.Base = b.At, nil
 		}

@@ -200,11 +200,6 @@ func (s *Sites) Revoke(ctx context.Context, t site.Site, operator string) error 
 
 // Remove removes a site and its return link. No file is deleted.
 func (s *Sites) Remove(ctx context.Context, t site.Site, operator string) error {
-	if back, linked := s.opposite(&t); linked && t.Retains() {
-		if err := s.Remove(ctx, back, operator); err != nil {
-			return err
-		}
-	}
 	for _, kind := range []string{site.MoveKind, site.TestKind} {
 		if d := s.deps.Node.Document(kind, t.Name); d.Version != 0 {
 			if err := s.deps.Node.Post(ctx, d, nil, ""); err != nil {
@@ -220,6 +215,9 @@ func (s *Sites) Remove(ctx context.Context, t site.Site, operator string) error 
 		if err == nil {
 			err = cmp.Or(s.listOffsite(ctx, &t, guest, nil), s.forget(ctx, &t, guest))
 		}
+	}
+	if back, linked := s.opposite(&t); err == nil && linked && t.Retains() { // last, because the site's heartbeat would open it again
+		return s.Remove(ctx, back, operator)
 	}
 	return err
 }

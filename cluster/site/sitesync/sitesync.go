@@ -80,6 +80,7 @@ type Operator interface {
 	Stop(ctx context.Context, guest, operator string) error
 	Start(ctx context.Context, guest, operator string) error
 	Snapshot(ctx context.Context, guest, name, note, operator string) error
+	SetHardware(ctx context.Context, guest string, h raftstate.Hardware, operator string) error
 }
 
 // Attach provides the Operator, which exists only once the API is served.

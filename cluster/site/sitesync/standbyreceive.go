@@ -27,6 +27,8 @@ import (
 // sumsTime is how long a SumsRequest may read further segments.
 const sumsTime = 2 * time.Second
 
+var errNotParked = errors.New("it was deleted or replaced there, so it can't be sent back: remove the site at both ends, and set up that one as a new recovery site")
+
 // errBusy is answered with Answer.Busy.
 var errBusy = errors.New("busy")
 
@@ -35,6 +37,8 @@ type standbyState struct {
 	site.Standby
 	// changing is true during a request that may take long, so that retries don't pile up behind a hung disk.
 	changing bool
+	// preparing is true until prepareParked has succeeded.
+	preparing bool
 	// checked is when Problem was determined, and spec the hash of the description at that time.
 	checked time.Time
 	spec    string
@@ -117,7 +121,7 @@ func (s *Sites) BeginStandby(ctx context.Context, t *site.Site, q BeginRequest) 
 		case exists && (!r.Taken.IsZero() || r.Arriving != nil):
 			return a, errors.New("the guest has failed over to that site")
 		case !t.Retains() && !parked:
-			return a, errors.New("only a guest that still exists there, and is blocked after a site failover, can be sent back")
+			return a, errNotParked
 		case !raftstate.ValidGuestName(q.ID):
 			return a, errors.New("the update has an invalid ID")
 		}
@@ -130,7 +134,7 @@ func (s *Sites) BeginStandby(ctx context.Context, t *site.Site, q BeginRequest) 
 		own := map[string]string{}
 		for i := range u.Disks {
 			d := &u.Disks[i]
-			if d.Storage = t.From.StorageFor(d.Storage, func(name string) bool { return s.deps.Config.Storage[name] != "" }); !disks.Shareable(d.Name) {
+			if d.Storage = t.From.StorageFor(d.Storage, s.hasStorage); !disks.Shareable(d.Name) {
 				d.Storage = ""
 			}
 			for k, disk := range local.Spec.AllDisks() {

@@ -68,11 +68,12 @@ func (s *Sites) tendGuest(ctx context.Context, t *site.Site, guest string, g *st
 		p, _ := g.Point()
 		st.setPoint(p)
 	})
-	if _, err := s.prepareParked(ctx, t, guest); err != nil {
-		s.withStandby(t, guest, func(st *standbyState) {
-			st.Problem, st.checked = textfmt.Short(err.Error(), maxErrorLength), time.Now()
-		})
-	}
+	waiting, err := s.prepareParked(ctx, t, guest)
+	s.withStandby(t, guest, func(st *standbyState) {
+		if st.preparing = waiting != "" || err != nil; err != nil {
+			st.Problem = textfmt.Short(err.Error(), maxErrorLength)
+		}
+	})
 	return nil
 }
 
@@ -87,8 +88,12 @@ func (s *Sites) checkReadiness(ctx context.Context, t *site.Site, guests []strin
 		p, exists := g.Point()
 		spec, _ := json.Marshal(p.Description.Spec) // it was decoded from JSON
 		if _, busy := s.deps.DiskJobs.Running(guest); exists && !busy {
-			specs[guest] = hash(string(spec))
 			s.withStandby(t, guest, func(st *standbyState) {
+				if st.preparing {
+					st.spec = ""
+					return
+				}
+				specs[guest] = hash(string(spec))
 				age := time.Since(st.checked)
 				due = due || st.spec != specs[guest] || age > readyInterval || age > unreadyInterval && st.Problem != ""
 			})

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/ipc/forkwire"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/internal/textfmt"
-	"github.com/pollux-ha/pollux/replica/fork"
 )
 
 // ErrNoFork means that a process can't be forked. Such processes exist before level 3.
@@ -106,7 +106,7 @@ func (h *Host) BootFork(c ipc.ForkConfig, peer Peer, disks []*io.SectionReader) 
 	}
 	go func() {
 		defer origin.Close()
-		_ = fork.ServeDisks(origin, disks) // the fork reports it
+		_ = forkwire.ServeDisks(origin, disks) // the fork reports it
 	}()
 	return f, nil
 }
