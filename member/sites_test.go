@@ -246,7 +246,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		t.Errorf("as of before: %+v, %v", old, err)
 	}
 	failoverRequest.Before = time.Time{}
-	if bare, err := c.client.TakeOverSite(ctx, "north", failoverRequest); err != nil || !strings.Contains(bare.Guests[0].Error, "its bridge lan") {
+	if bare, err := c.client.TakeOverSite(ctx, "north", failoverRequest); err != nil || !strings.Contains(bare.Guests[1].Error, "its bridge lan") {
 		t.Errorf("without bridges: %+v, %v", bare, err)
 	}
 	failoverRequest.DryRun, failoverRequest.Bridges = false, map[string]string{"lan": "lan2", "lan/30": "lan/130"}

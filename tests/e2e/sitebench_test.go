@@ -108,7 +108,8 @@ func newDelayLine(t *testing.T, deliver func([]byte)) *delayLine {
 
 func (l *delayLine) readFrom(tun *os.File) {
 	for {
-		p, err := delayedPacket{buffer: l.buffers.Get().(*[1<<16 + 64]byte)}, error(nil)
+		var err error
+		p := delayedPacket{buffer: l.buffers.Get().(*[1<<16 + 64]byte)}
 		if p.bytes, err = tun.Read(p.buffer[:]); err != nil {
 			return
 		}

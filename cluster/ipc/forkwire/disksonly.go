@@ -7,9 +7,9 @@ import (
 	"io"
 )
 
-// ServeDisks is the origin of a fork that boots from disks which do not change. It returns when conn is closed, or with
-// the error that has ended the fork.
-func ServeDisks(conn io.ReadWriter, disks []*io.SectionReader) error {
+// ServeDisks is the origin of a fork that boots from disks which do not change. It returns when conn is closed, or after
+// it has told the fork of a failed read.
+func ServeDisks(conn io.ReadWriter, disks []*io.SectionReader) {
 	m := Snapshot{DisksOnly: true, Sizes: make([]int64, FirstDisk)}
 	for _, d := range disks {
 		m.Sizes = append(m.Sizes, d.Size())
@@ -18,7 +18,7 @@ func ServeDisks(conn io.ReadWriter, disks []*io.SectionReader) error {
 	for err, buf := WriteMessage(conn, KindSnapshot, body), make([]byte, MaxReadBytes); err == nil; {
 		var r Request
 		if binary.Read(conn, binary.LittleEndian, &r) != nil {
-			break
+			return
 		}
 		var failed error
 		if r.Volume < FirstDisk || !r.IsWithin(m.Sizes) {
@@ -28,9 +28,8 @@ func ServeDisks(conn io.ReadWriter, disks []*io.SectionReader) error {
 		}
 		if failed != nil {
 			_ = WriteMessage(conn, KindDropped, []byte(failed.Error())) // the fork may be gone
-			return failed
+			return
 		}
 		err = WriteData(conn, buf[:r.Bytes])
 	}
-	return nil
 }

@@ -71,6 +71,9 @@ func (s *Sites) Testing() bool { return s.testing.Load() != nil }
 
 // PlanTest checks a test of some guests, or of all that a site failover would start.
 func (s *Sites) PlanTest(ctx context.Context, t *site.Site, only []string) (p PlannedTest, err error) {
+	if err := s.catchUp(ctx); err != nil { // otherwise its guests would fail for lack of a quorum
+		return p, err
+	}
 	steps, err := s.testSteps(t, only)
 	if err != nil {
 		return p, err
@@ -97,6 +100,12 @@ func (s *Sites) PlanTest(ctx context.Context, t *site.Site, only []string) (p Pl
 			admission.Size(need), t.From.Host, admission.Size(spare))
 	}
 	return p, nil
+}
+
+func (s *Sites) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return s.deps.Catalog.CatchUp(ctx)
 }
 
 func (s *Sites) testSteps(t *site.Site, only []string) (steps []Step, err error) {
@@ -237,13 +246,10 @@ func (s *Sites) noteTest(t *site.Site, guest string, outcome drill.State, detail
 
 func (s *Sites) postTest(ctx context.Context, t *site.Site, test site.Test) error {
 	if _, removed := s.Find(t.Name); removed != nil {
-		return nil //nolint:nilerr // there is nowhere to record it
+		return nil // there is nowhere to record it
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if err := s.deps.Catalog.CatchUp(ctx); err != nil { // the daemon may have just started
-		return err
-	}
 	return s.deps.Node.Post(ctx, s.deps.Node.Document(site.TestKind, t.Name), test, "")
 }
 

@@ -106,7 +106,7 @@ func (h *Host) BootFork(c ipc.ForkConfig, peer Peer, disks []*io.SectionReader) 
 	}
 	go func() {
 		defer origin.Close()
-		_ = forkwire.ServeDisks(origin, disks) // the fork reports it
+		forkwire.ServeDisks(origin, disks)
 	}()
 	return f, nil
 }
