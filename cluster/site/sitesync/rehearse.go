@@ -105,6 +105,11 @@ func (s *Sites) PlanTest(ctx context.Context, t *site.Site, only []string) (p Pl
 func (s *Sites) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	for !s.deps.Node.Current() {
+		if !throttle.Sleep(ctx, jobPollInterval) {
+			return consensus.ErrNoQuorum
+		}
+	}
 	return s.deps.Catalog.CatchUp(ctx)
 }
 
