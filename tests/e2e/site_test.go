@@ -25,7 +25,7 @@ func (p *sitePair) awaitAlarm(h siteHost, code string, raised bool) {
 	})
 }
 
-// awaitSiteIncident waits for the incident of a site failover that has no guest pending.
+// awaitSiteIncident waits for the incident of a site failover in which all guests have started.
 func (p *sitePair) awaitSiteIncident(h siteHost, guests int) (found console.Incident) {
 	p.t.Helper()
 	p.await("the incident on "+h.Name, func() bool {
@@ -33,7 +33,8 @@ func (p *sitePair) awaitSiteIncident(h siteHost, guests int) (found console.Inci
 		list, err := console.NewClient(h.socket).Incidents(p.t.Context(), console.IncidentsQuery{})
 		return err == nil && slices.ContainsFunc(list.Incidents, func(i console.Incident) bool {
 			found = i
-			return i.Cause == incident.SiteLost && len(i.Effects) == guests && (h != p.south || !i.Open())
+			return i.Cause == incident.SiteLost && len(i.Effects) == guests &&
+				(h != p.south || !slices.ContainsFunc(i.Effects, func(e incident.Effect) bool { return e.PauseUS == 0 }))
 		})
 	})
 	return found
@@ -90,7 +91,6 @@ func TestTwentyGuestsFailOverAndBack(t *testing.T) {
 	lost := time.Now()
 	south.run("site", "takeover", "north", "--yes")
 	expect("sent")
-	t.Logf("RESULT %d guests answered %.1f s after the loss of their site", guests, time.Since(lost).Seconds())
 	each("SET", "k", "south")
 	for _, e := range p.awaitSiteIncident(south, guests).Effects {
 		if down := time.Duration(e.PauseUS) * time.Microsecond; e.LostSince.IsZero() || e.LostSince.After(lost) || e.At.Add(-down).After(lost) || down > time.Since(lost)+time.Minute {

@@ -9,12 +9,15 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Admit returns an error if the request is refused, and otherwise a warning for each operation that it waits for or aborts.
+// InProgressError refuses a request until another operation has ended.
+type InProgressError struct{ error }
+
+// Admit returns an InProgressError if the request is refused, and otherwise a warning for each operation that it waits for or aborts.
 func (q Request) Admit(running []Running) (warnings []string, err error) {
 	for _, r := range running {
 		switch q.During(r) {
 		case Refused:
-			return nil, r.refusal()
+			return nil, InProgressError{r.refusal()}
 		case Waits:
 			warnings = append(warnings, fmt.Sprintf("the %s may have to wait for %s", q.Operation, r))
 		case Aborts:

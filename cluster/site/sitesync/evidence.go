@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/incident"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // noteFailedOver adds a guest that has been restored here to the incident of a site failover.
@@ -20,25 +21,32 @@ func (s *Sites) noteFailedOver(t *site.Site, guest string, a site.Arriving) {
 	s.deps.Records.Note(audit.Incident, guest, 0, d.Map())
 }
 
-// endOutages records the end of a site failover for each guest that has started, or is no longer meant to.
+// endOutages records the end of a site failover for each guest that has started, or is no longer meant to. The events
+// come first, because a proposal may be committed although it has timed out. An incident ignores repeated ones.
 func (s *Sites) endOutages(ctx context.Context, t *site.Site) {
+	var ended []string
+	now := time.Now().UTC()
 	for _, guest := range s.recorded(t) {
-		if o := s.record(t, guest).Outage; o == nil || !o.Until.IsZero() {
+		r := s.record(t, guest)
+		if r.Outage == nil || !r.Outage.Until.IsZero() {
 			continue
 		}
-		a, _ := s.deps.Node.Guest(guest)
-		if !a.Runs() && a.Desired == raftstate.DesiredRunning {
-			continue
+		if a, _ := s.deps.Node.Guest(guest); a.Runs() || a.Desired != raftstate.DesiredRunning {
+			d := incident.Detail{Mark: incident.MarkSiteStarted, Site: t.Name, SiteFailover: cmp.Or(r.Taken, t.TakenOver), Decided: now, To: a.Primary.Host}
+			s.deps.Records.Note(audit.Incident, guest, a.PrimaryTerm, d.Map())
+			ended = append(ended, guest)
 		}
-		now := time.Now().UTC()
-		err := s.update(ctx, t, guest, func(r *site.Record) {
+	}
+	for _, guest := range ended {
+		record := func(r *site.Record) {
 			if r.Outage != nil {
 				r.Outage = &site.Outage{Since: r.Outage.Since, Until: now}
 			}
-		})
-		if r := s.record(t, guest); err == nil && r.Outage != nil && r.Outage.Until.Equal(now) {
-			d := incident.Detail{Mark: incident.MarkSiteStarted, Site: t.Name, SiteFailover: cmp.Or(r.Taken, t.TakenOver), Decided: now, To: a.Primary.Host}
-			s.deps.Records.Note(audit.Incident, guest, a.PrimaryTerm, d.Map())
+		}
+		for s.update(ctx, t, guest, record) != nil {
+			if !throttle.Sleep(ctx, pollInterval) {
+				return
+			}
 		}
 	}
 }

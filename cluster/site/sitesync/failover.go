@@ -352,6 +352,9 @@ func (s *Sites) finishArrival(ctx context.Context, t *site.Site, guest string) e
 		}
 	}
 	arrived, planned := *r.Arriving, t.Move != ""
+	if !planned && !t.TakenOver.IsZero() && s.deps.Node.Status().Leader != "" { // first, because a proposal may be committed although it has timed out
+		s.noteFailedOver(t, guest, arrived)
+	}
 	err := s.update(ctx, t, guest, func(r *site.Record) {
 		if r.Arriving, r.Taken, r.LostSince = nil, cmp.Or(t.TakenOver, time.Now().UTC()), arrived.LostSince; arrived.Starts && !planned {
 			r.Outage = &site.Outage{Since: arrived.DownSince}
@@ -363,7 +366,6 @@ func (s *Sites) finishArrival(ctx context.Context, t *site.Site, guest string) e
 		s.note(t, guest, "moved-in", map[string]any{"down_since": arrived.DownSince})
 	default:
 		s.note(t, guest, "taken-over", map[string]any{"lost_since": arrived.LostSince})
-		s.noteFailedOver(t, guest, arrived)
 	}
 	return err
 }

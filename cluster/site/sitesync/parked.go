@@ -2,11 +2,13 @@ package sitesync
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/operations/conflicts"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/internal/textfmt"
@@ -60,7 +62,7 @@ func (s *Sites) prepareParked(ctx context.Context, t *site.Site, guest string) (
 	case !busy:
 		err = operator.Snapshot(ctx, guest, name, "what the guest had written here before its site failover", "site "+t.Name)
 	}
-	if err != nil {
+	if err != nil && !errors.As(err, new(conflicts.InProgressError)) { // such as that snapshot, on its other host
 		return "", fmt.Errorf("what it wrote there before the site failover can't be saved: %w", err)
 	}
 	return "what it wrote there before the site failover is being saved", nil
