@@ -43,6 +43,7 @@ var asked = map[string]string{
 	"key-secrets": "host", // a witness holds no encryption keys
 
 	"refresh-tracking": "host",
+	"site-report":      "host witness",
 
 	"files-open":     "host witness",
 	"files-read":     "host witness",

@@ -32,11 +32,10 @@ type capture struct {
 	process *process.Process
 	job     *process.BackupJob
 	conn    *os.File
-	set     *backupstore.Set
-	size    func(disk int) int64 // as the process has sent it
-	freeze  *freeze              // nil if file systems are not frozen
-	track   bool                 // use changed block tracking
-	reflink bool                 // the set is from backupstore.BeginReflink
+	set     *backupstore.Set // nil for a standby, whose changeStream checks the sizes
+	freeze  *freeze          // nil if file systems are not frozen
+	track   bool             // use changed block tracking
+	reflink bool             // the set is from backupstore.BeginReflink
 
 	began, dated raftstate.Assignment // when the copy began, and at Time
 	restorepoint.Capture
@@ -92,7 +91,7 @@ func sameDisks(a, b raftstate.Spec) bool {
 
 // start has the process stream its disks into a set, which belongs to the capture from now on. m may be nil.
 func (c *capture) start(set *backupstore.Set, dir string, m *memory) (err error) {
-	c.set, c.size, set.Near, set.Past = set, set.Size, c.date, sync.OnceFunc(c.freeze.end)
+	c.set, set.Near, set.Past = set, c.date, sync.OnceFunc(c.freeze.end)
 	scratch, _ := space.Of(c.d.deps.Config.GuestDir(c.began.Guest)) // no reserve if it is unknown
 	options := ipc.StreamOptions{Track: c.track, Reflink: c.reflink, ReserveBytes: space.Reserve(scratch.TotalBytes)}
 	if names := supervisor.Series(c.began.Guest, c.began.Spec); m != nil {
@@ -151,8 +150,11 @@ func (c *capture) checkDisks(a raftstate.Assignment) error {
 	if !sameDisks(c.began.Spec, a.Spec) {
 		return errDisksChanged
 	}
+	if c.set == nil {
+		return nil
+	}
 	for i, disk := range a.Spec.AllDisks() {
-		if size := uint64(c.size(i)); size != 0 && size < disk.SizeBytes { // the process had not grown it yet
+		if size := uint64(c.set.Size(i)); size != 0 && size < disk.SizeBytes { // the process had not grown it yet
 			return errDisksChanged
 		}
 	}

@@ -60,7 +60,6 @@ func (d *Manager) sendRunning(ctx context.Context, guest, site string, to Update
 	}
 	layout, numbers := writableDisks(c.began.Spec)
 	s := &changeStream{capture: c, to: to, layout: layout, numbers: numbers}
-	c.size = func(int) int64 { return 0 } // handle has checked them
 	id := consensus.NewID()
 	if s.begun, err = to.Begin(id, d.describe(c.began), layout); err != nil {
 		return err
