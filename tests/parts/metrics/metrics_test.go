@@ -204,7 +204,7 @@ func TestPrometheus(t *testing.T) {
 
 	// Every metric in the manual is present, except those for what this guest lacks: a replica that is being synced, an
 	// objective, and copies of any kind. The tests of package api have a guest with all of these.
-	copies := regexp.MustCompile(`^pollux_(guest_(snapshot|disk_job|backup|export|drill)|site_copy)_`)
+	copies := regexp.MustCompile(`^pollux_(guest_(snapshot|disk_job|backup|export|drill)|site_(copy|standby))_`)
 	manual, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
