@@ -48,9 +48,12 @@ type backupBench struct {
 	sum    uint64
 }
 
+// quietBackups is the number of backups of a guest that writes once between them.
+const quietBackups = 16
+
 type backupCost struct {
 	backup, restore, incremental time.Duration
-	bytes                        int64
+	bytes, quietBytes            int64 // stored after one backup, and after quietBackups
 	backupMemory, restoreMemory  int64
 }
 
@@ -67,12 +70,14 @@ func benchBackups(t *testing.T, size int64, runs int) {
 		var all []backupCost
 		for range runs {
 			all = append(all, run())
+			t.Logf("%s: %+v", name, all[len(all)-1])
 		}
 		mid := func(of func(backupCost) int64) int64 {
 			return of(slices.SortedFunc(slices.Values(all), func(a, b backupCost) int { return cmp.Compare(of(a), of(b)) })[runs/2])
 		}
-		t.Logf("RESULT %-26s %5d MiB; backup %6.1f s, restore %6.1f s, incremental %5.2f s; memory %d MiB for the backups, %d MiB for the restore", name,
-			mid(func(c backupCost) int64 { return c.bytes })>>20, time.Duration(mid(func(c backupCost) int64 { return int64(c.backup) })).Seconds(),
+		t.Logf("RESULT %-26s %5d MiB, %5d MiB after quiet backups; backup %6.1f s, restore %6.1f s, incremental %5.2f s; memory %d MiB for the backups, %d MiB for the restore", name,
+			mid(func(c backupCost) int64 { return c.bytes })>>20, mid(func(c backupCost) int64 { return c.quietBytes })>>20,
+			time.Duration(mid(func(c backupCost) int64 { return int64(c.backup) })).Seconds(),
 			time.Duration(mid(func(c backupCost) int64 { return int64(c.restore) })).Seconds(), time.Duration(mid(func(c backupCost) int64 { return int64(c.incremental) })).Seconds(),
 			mid(func(c backupCost) int64 { return c.backupMemory })>>20, mid(func(c backupCost) int64 { return c.restoreMemory })>>20)
 	}
@@ -227,6 +232,13 @@ func (b backupBench) pollux(target string, running bool) (c backupCost) {
 		c.bytes = b.stored(target)
 		verified()
 		start()
+		conn := b.connect()
+		for range quietBackups - 1 {
+			_, err := conn.Do("INCR", "n")
+			b.must(err)
+			backUp()
+		}
+		c.quietBytes = b.stored(target)
 		var incremental []time.Duration
 		for range benchRounds {
 			b.scatter(changedBlocks)
