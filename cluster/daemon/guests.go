@@ -83,6 +83,7 @@ func (d *Daemon) newGuests() (g Guests) {
 	})
 	g.Volumes = &volumes.Service{
 		Config: d.cfg, Node: d.node, Storage: g.Storage, Hosts: g.Hosts, Catalog: g.Catalog, Peers: d.peers, Log: d.operators, Signatures: d.signatures,
+		AwaitSetAside: g.DiskJobs.AwaitSetAside,
 	}
 	parts := guests.Deps{
 		Config: d.cfg, Role: d.role, Node: d.node, Gossip: d.gossip, Reports: d.reports, Log: d.operators, Logger: d.log, Dispatcher: g.Dispatcher, Hosts: g.Hosts,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sort"
 	"syscall"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
@@ -83,6 +85,28 @@ func (d *Manager) expiryLoop() {
 	}
 }
 
+// ofDeletedGuest reports whether a snapshot's guest no longer exists under any name.
+func (d *Manager) ofDeletedGuest(n hostinfo.Snapshot) bool {
+	a, exists := d.deps.Node.Guest(n.Guest)
+	_, renamed := d.deps.Node.RenamedGuest(n.Created)
+	return !renamed && (!exists || a.Created != n.Created)
+}
+
+// AwaitSetAside waits until expiryLoop has set aside the snapshots of all deleted guests of one name.
+func (d *Manager) AwaitSetAside(ctx context.Context, guest string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*expiryInterval)
+	defer cancel()
+	for {
+		entries := d.Entries()
+		i := slices.IndexFunc(entries, func(e *snapshotstore.Entry) bool { return e.Guest == guest && d.ofDeletedGuest(e.Snapshot) })
+		if i < 0 {
+			return nil
+		} else if !throttle.Sleep(ctx, expiryInterval/20) {
+			return errdefs.Errorf("snapshot %s of the deleted guest has not moved to deleted/ yet: try again when it is not in use and its storage is mounted", entries[i].Name)
+		}
+	}
+}
+
 // expireGuest applies the retention to one guest's snapshots, and returns how many points it had to examine.
 func (d *Manager) expireGuest(ctx context.Context, guest string, entries []*snapshotstore.Entry) (points int, errs error) {
 	a, exists := d.deps.Node.Guest(guest)
@@ -91,7 +115,7 @@ func (d *Manager) expireGuest(ctx context.Context, guest string, entries []*snap
 	for _, e := range entries {
 		switch n := e.Snapshot; {
 		case !exists || a.Created != n.Created:
-			if _, renamed := d.deps.Node.RenamedGuest(n.Created); !renamed { // the next pass has its new name
+			if d.ofDeletedGuest(n) { // otherwise the next pass has its new name
 				due[setAside] = append(due[setAside], n)
 			}
 		case n.Undo && errors.Is(checkSpace(e.Dir), syscall.ENOSPC):

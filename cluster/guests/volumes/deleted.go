@@ -16,15 +16,18 @@ import (
 
 // planPurgeDeleted finds what all deleted guests of one name have left on this host.
 func (s *Service) planPurgeDeleted(ctx context.Context, r Request) (change hostinfo.StorageChange, apply func() error, err error) {
-	found := slices.DeleteFunc(disks.Leftovers(s.Config), func(l disks.Leftover) bool { return l.Guest != r.Guest })
-	if len(found) == 0 {
-		return change, nil, errdefs.Errorf("%s has no files of a deleted guest %s: see `pollux storage --deleted`", s.Config.Name, textfmt.Shell(r.Guest))
-	}
 	if !r.DryRun {
 		err = s.Catalog.CatchUp(ctx)
 	}
 	if err = cmp.Or(err, s.Catalog.CheckPurge(r.Guest, true)); err != nil {
 		return change, nil, errdefs.Errorf("%w", err)
+	}
+	if err := s.AwaitSetAside(ctx, r.Guest); err != nil {
+		return change, nil, err
+	}
+	found := slices.DeleteFunc(disks.Leftovers(s.Config), func(l disks.Leftover) bool { return l.Guest != r.Guest })
+	if len(found) == 0 {
+		return change, nil, errdefs.Errorf("%s has no files of a deleted guest %s: see `pollux storage --deleted`", s.Config.Name, textfmt.Shell(r.Guest))
 	}
 	for _, l := range found {
 		folder := hostinfo.Volume{Path: l.Dir}

@@ -69,6 +69,8 @@ type Service struct {
 	Peers      *peers.Client
 	Log        *operations.Log
 	Signatures *operations.Signatures
+	// AwaitSetAside waits until a deleted guest's snapshots have followed its disks to deleted/.
+	AwaitSetAside func(ctx context.Context, guest string) error
 }
 
 var call = operations.Call[Request]{Name: Call, Roles: func(Request) []auth.Role { return []auth.Role{auth.Administrator} }}
