@@ -38,7 +38,7 @@ func Text(c config.Config) []byte {
 	line("api_name", text(c.APIName), "DNS name that browsers use for this member.")
 	line("api_certificate_file", text(c.APICertificateFile), "Your certificate for that name, with its chain. A renewed certificate is loaded without a restart.")
 	line("api_key_file", text(c.APIKeyFile), "Private key of that certificate.")
-	line("replication_address", text(c.ReplicationAddress), "Address for replication traffic. All TCP ports must be open between the hosts.")
+	line("replication_address", text(c.ReplicationAddress), "Address for replication traffic. Its replication_ports must be open between the hosts.")
 	if len(c.ReplicationAddresses) > 0 {
 		var all []string
 		for _, a := range c.ReplicationAddresses {
