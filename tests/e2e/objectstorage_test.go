@@ -23,14 +23,22 @@ import (
 	"github.com/pollux-ha/pollux/tools/demo"
 )
 
-// attachS3 starts an S3 server, and restarts a host's daemon with its bucket as s3:vault.
-func attachS3(t *testing.T, stage *demo.Stage, host string) s3.Server {
+// attachS3 starts an S3 server, and restarts the hosts' daemons with its bucket as s3:vault.
+func attachS3(t *testing.T, stage *demo.Stage, hosts ...string) s3.Server {
 	l := large{Stage: stage, t: t}
 	lo, err := netlink.LinkByName("lo")
 	l.must(err)
 	l.must(netlink.LinkSetUp(lo))
-	server, node := s3.Start(t), stage.Node(host)
-	address := strings.TrimPrefix(server.Endpoint, "https://")
+	server := s3.Start(t)
+	for _, host := range hosts {
+		l.attachBucket(l.Node(host), server)
+	}
+	return server
+}
+
+// attachBucket relays the server's address into the host's network namespace, and configures its daemon.
+func (l *large) attachBucket(node *demo.Node, server s3.Server) {
+	t, address := l.t, strings.TrimPrefix(server.Endpoint, "https://")
 	relay, err := node.Listen(address)
 	l.must(err)
 	t.Cleanup(func() { relay.Close() })
@@ -60,8 +68,7 @@ func attachS3(t *testing.T, stage *demo.Stage, host string) s3.Server {
 		time.Sleep(100 * time.Millisecond)
 		return err == nil
 	})
-	l.must(stage.AwaitVoters(t.Context()))
-	return server
+	l.must(l.AwaitVoters(t.Context()))
 }
 
 // A running guest's encrypted backups in a bucket are checked and imported without the cluster, and give back a file.

@@ -1,32 +1,15 @@
 package e2e
 
 import (
-	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/docs"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 	"github.com/pollux-ha/pollux/tools/demo"
-	"github.com/pollux-ha/pollux/tools/testbed"
 )
-
-// manualCommands returns the commands in a section of docs/ransomware.md.
-func manualCommands(t *testing.T, heading string) []string {
-	page, err := fs.ReadFile(docs.Pages, "ransomware.md")
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	commands := regexp.MustCompile(`(?m)^ {4,}pollux .*`).FindAllString(section, -1)
-	if len(commands) == 0 {
-		t.Fatalf("no commands under %q: %v", heading, err)
-	}
-	return commands
-}
 
 // The commands come from the manual. Only the guest's name, the directory and the time are replaced.
 func TestRansomwareProcedure(t *testing.T) {
@@ -35,26 +18,23 @@ func TestRansomwareProcedure(t *testing.T) {
 	}
 	s := &sleeper{t: t, stage: newStageWith(t, demo.Options{Dir: loopdev.Mount(t, "xfs", 8<<30), Silence: 2 * time.Second})}
 	s.name = s.protected().Name
-	w, dir, clean := s.stage.Node("w"), filepath.Join(s.stage.Lab.Dir, "backups"), ""
+	w, dir := s.stage.Node("w"), filepath.Join(s.stage.Lab.Dir, "backups")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+	r := &reader{large: &large{Stage: s.stage, t: t}, host: "w", examples: []string{"/backup/pollux", dir}}
 	run := func(commands ...string) {
 		t.Helper()
 		for _, line := range commands {
-			line = strings.NewReplacer("ehr", s.name, "/backup/pollux", dir, "2026-12-24 18:30", clean).Replace(line)
-			out, err := w.Exec(t.Context(), "", "sh", "-c", `pollux() { "$0" --socket `+w.Config.Socket()+` "$@"; }; `+line, testbed.Binary)
-			if t.Log(line, "\n", out); err != nil {
-				t.Fatal(err)
-			}
+			r.run("w", line)
 		}
 	}
 	s.conn = connect(t, s.stage)
 	s.learn("clean")
-	run(manualCommands(t, "Lock restore points")...)
+	r.follow(manualSteps(t, "ransomware.md", "Lock restore points")...)
 	scheduled := s.await("it had a snapshot", func(g *console.Guest) bool { return !g.SnapshotSchedule.Last.IsZero() && len(g.Snapshots) > 0 }).Snapshots[0].Name
 	run("pollux backup plan run ehr")
-	clean = time.Now().UTC().Format(time.RFC3339Nano)
+	r.examples = append(r.examples, "2026-12-24 18:30", time.Now().UTC().Format(time.RFC3339Nano))
 	before, err := w.Client().RestorePoints(t.Context(), s.name)
 	if err != nil {
 		t.Fatal(err)
@@ -66,11 +46,11 @@ func TestRansomwareProcedure(t *testing.T) {
 		"pollux backup plan run ehr", "pollux guest snapshot create ehr evidence")
 	s.snapshot(false, "is locked", "delete", scheduled, "--yes")
 
-	for i, command := range manualCommands(t, "Recover from an attack") {
+	for i, step := range manualSteps(t, "ransomware.md", "Recover from an attack") {
 		if i > 0 {
 			s.snapshot(false, "on hold", "delete", "evidence", "--yes")
 		}
-		run(command)
+		r.follow(step)
 	}
 	s.protected()
 	if got := (&sleeper{t: t, conn: connect(t, s.stage)}).ask("GET", "key").Text; got != "clean" {
