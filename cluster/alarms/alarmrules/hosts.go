@@ -32,7 +32,7 @@ func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		h := hosts[name]
 		if h.FreeBytes != nil && *h.FreeBytes < lowSpace {
 			all = append(all, raise(alarms.Alarm{Code: alarms.StateSpaceLow, Host: name}, fmt.Sprintf("%s has only %d MiB left for %s", name, *h.FreeBytes>>20, h.StateDir),
-				"when it is full, no change can be made and guests' disk writes fail"))
+				"when it is full, no change can be made and guests with disks there wait for space"))
 		}
 		if ahead := h.ClockOffset - hosts[right].ClockOffset; ahead.Abs() > ClockSkew {
 			way := "ahead of"

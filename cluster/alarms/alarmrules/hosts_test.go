@@ -33,7 +33,7 @@ func TestHosts(t *testing.T) {
 		{"as it should be", peers.HostInfo{Version: "2", FreeBytes: space(1000), ClockOffset: time.Second}, nil},
 		{"an earlier version, which reports less", peers.HostInfo{Version: "1"}, []string{"b runs version 1, a runs 2: finish the upgrade"}},
 		{"full", peers.HostInfo{Version: "2", FreeBytes: space(0), StateDir: "/var/lib/pollux"},
-			[]string{"b has only 0 MiB left for /var/lib/pollux: when it is full, no change can be made and guests' disk writes fail"}},
+			[]string{"b has only 0 MiB left for /var/lib/pollux: when it is full, no change can be made and guests with disks there wait for space"}},
 		{"ahead", peers.HostInfo{Version: "2", ClockOffset: 90*time.Second + time.Millisecond}, []string{"the clock of b is 1m30s ahead of that of a: synchronize both with the same NTP servers"}},
 		{"slow", peers.HostInfo{Version: "2", Problems: []alarms.Fault{{Code: alarms.DiskSlow, Text: "its disk is slow"}}}, []string{"b: its disk is slow"}},
 		{"behind", peers.HostInfo{Version: "2", ClockOffset: -time.Hour}, []string{"the clock of a is 1h0m0s ahead of that of b: synchronize both with the same NTP servers"}},
