@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -66,7 +67,12 @@ func benchBackups(t *testing.T, size int64, runs int) {
 	b.must(os.MkdirAll(filepath.Dir(b.disk("a")), 0o700))
 	b.fillWithFiles()
 	b.sum = b.checksum()
+	rows, err := regexp.Compile(os.Getenv("POLLUX_BENCH_ROWS"))
+	b.must(err)
 	report := func(name string, run func() backupCost) {
+		if !rows.MatchString(name) {
+			return
+		}
 		var all []backupCost
 		for range runs {
 			all = append(all, run())
