@@ -17,6 +17,7 @@ func hideFiles(o Options) error {
 	if o.Root == "" {
 		return errors.New(o.Without)
 	}
+	defer unix.Umask(unix.Umask(0o022)) // the process's next user must be able to traverse the directories created here
 	if err := unix.Mount("pollux", o.Root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, rootMountOptions); err != nil {
 		return fmt.Errorf("mount an empty root: %w", err)
 	}
@@ -64,7 +65,6 @@ func bindBinaryDir(root, dir string) error {
 	if dir == "" {
 		return nil
 	}
-	unix.Umask(0o022) // the process's next user must be able to traverse the directories created here
 	tmp := filepath.Join(root, "tmp")
 	if err := os.Mkdir(tmp, 0o755); err != nil {
 		return err

@@ -31,6 +31,7 @@ func TestProcessesAreConfined(t *testing.T) {
 	if !session(t) {
 		return
 	}
+	unix.Umask(0o077) // the daemons inherit it, as on a hardened host
 	stage := newStage(t)
 	for _, host := range []string{"a", "b"} {
 		// A disk of another guest's, as far as the file system goes.
@@ -173,6 +174,9 @@ func checkConfined(t *testing.T, proc, foreign, lab, host string) {
 		}
 		inside := strings.TrimPrefix(path, root)
 		if d.IsDir() {
+			if info, err := d.Info(); err != nil || info.Mode()&0o011 == 0 {
+				t.Errorf("%s: only root can enter %s: %v", proc, inside, err)
+			}
 			return nil
 		}
 		seen++

@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,7 +153,7 @@ func (c *confiner) copyCertificates() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	dir, group := c.certificateDir(), int(c.cfg.DataPlane.FirstUser)
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := cmp.Or(os.MkdirAll(dir, 0o750), os.Chmod(dir, 0o750)); err != nil { // whatever the umask
 		return fmt.Errorf("create the directory of the processes' certificates: %w", err)
 	}
 	_ = os.Chown(dir, -1, group) // without such groups, the processes keep running as this user
