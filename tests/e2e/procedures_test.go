@@ -206,7 +206,9 @@ func TestRepairProcedure(t *testing.T) {
 				t.Errorf("the version of %s was not saved", host)
 			}
 		}
-		r.await("the alarm to clear", func() bool { return !strings.Contains(r.run("a", "pollux alarm list -o json"), string(alarms.DiskDamaged)) })
+		r.await("the alarm to clear", func() bool {
+			return !strings.Contains(r.run("a", "pollux alarm list -o json"), string(alarms.DiskDamaged))
+		})
 	}
 
 	damage()
