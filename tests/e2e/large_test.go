@@ -84,6 +84,15 @@ func (l *large) disk(host string) string {
 	return filepath.Join(l.Node(host).Config.GuestDir(largeGuest), "disk0.raw")
 }
 
+// configure appends to a member's configuration.
+func (l *large) configure(member, text string) {
+	l.t.Helper()
+	path := l.Node(member).ConfigFile
+	old, err := os.ReadFile(path)
+	l.must(err)
+	l.must(os.WriteFile(path, append(old, text...), 0o600))
+}
+
 // on runs `pollux guest COMMAND NAME ARGS` on a member.
 func (l *large) on(member, command string, args ...string) string {
 	l.t.Helper()

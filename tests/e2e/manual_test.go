@@ -3,7 +3,6 @@ package e2e
 import (
 	"cmp"
 	"io/fs"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -127,14 +126,6 @@ func (r *reader) run(host, line string) string {
 	r.t.Logf("%s# %s\n%s", host, line, out)
 	r.must(err)
 	return out
-}
-
-// configure appends to a host's configuration.
-func (r *reader) configure(host, text string) {
-	r.t.Helper()
-	path := r.Node(host).ConfigFile
-	old, err := os.ReadFile(path)
-	r.must(cmp.Or(err, os.WriteFile(path, append(old, text...), 0o600)))
 }
 
 func TestShownOutputIsCompared(t *testing.T) {

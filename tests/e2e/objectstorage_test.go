@@ -57,10 +57,8 @@ func (l *large) attachBucket(node *demo.Node, server s3.Server) {
 			go func() { _, _ = io.Copy(client, to); client.Close() }()
 		}
 	}()
-	text, err := os.ReadFile(node.ConfigFile)
-	l.must(err)
-	l.must(os.WriteFile(node.ConfigFile, fmt.Appendf(text, "\n[s3.vault]\nendpoint = %q\nbucket = %q\ncredentials_file = %q\nca_file = %q\n",
-		server.Endpoint, server.Bucket, server.CredentialsFile, server.CAFile), 0o600))
+	l.configure(node.Name, fmt.Sprintf("\n[s3.vault]\nendpoint = %q\nbucket = %q\ncredentials_file = %q\nca_file = %q\n",
+		server.Endpoint, server.Bucket, server.CredentialsFile, server.CAFile))
 	l.must(node.KillDaemon(t.Context()))
 	l.must(node.Start())
 	l.await("the daemon", func() bool {

@@ -126,16 +126,12 @@ func newStageWithStorage(t *testing.T, o demo.Options) *accidents {
 	l := &large{Stage: newStageWith(t, o), t: t}
 	a := &accidents{mirrored: &mirrored{large: l}, dir: t.TempDir()}
 	for _, host := range []string{"a", "b"} {
-		n := a.Node(host)
-		text, err := os.ReadFile(n.ConfigFile)
-		a.must(err)
-		text = append(text, "\n[storage]\n"...)
+		a.configure(host, "\n[storage]\n")
 		for _, name := range []string{"bulk", "spare"} {
 			a.must(os.MkdirAll(a.storage(host, name), 0o700))
 			a.must(os.WriteFile(filepath.Join(a.storage(host, name), volume.Marker), nil, 0o600))
-			text = fmt.Appendf(text, "%s = %q\n", name, a.storage(host, name))
+			a.configure(host, fmt.Sprintf("%s = %q\n", name, a.storage(host, name)))
 		}
-		a.must(os.WriteFile(n.ConfigFile, text, 0o600))
 		a.restart([]string{host}, func() {})
 	}
 	return a
