@@ -2,9 +2,7 @@ package pair
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,7 +20,7 @@ const (
 	otherLink  = "Uses the other link"
 )
 
-// faultRow is a row of the manual's table. It stands for all combinations of its parts, kinds and places, in every mode.
+// faultRow is what the manual promises for all combinations of its parts, kinds and places, in every mode.
 type faultRow struct {
 	parts, kinds, places []string
 	response             string
@@ -168,29 +166,4 @@ func TestFaultSample(t *testing.T) {
 	runFaults(t, func(c cell, mode raftstate.OutputMode) bool {
 		return mode == "" && slices.Contains(sample, [3]string{c.part, c.kind, c.place}) || mode == raftstate.Mirror && c.kind == stallsOnce && c.place == onPrimary
 	})
-}
-
-func (r faultRow) markdown() string {
-	clients := fmt.Sprintf("A wait of up to %v s", r.wait)
-	switch {
-	case r.wait == 0:
-		clients = "No replies until the fault ends"
-	case r.response == failsOver:
-		clients += fmt.Sprintf("; if mirrored, a reboot within %v s", r.mirrorWait)
-	case r.mirrorWait != r.wait:
-		clients += fmt.Sprintf("; if mirrored, %v s", r.mirrorWait)
-	case r.slow:
-		clients = fmt.Sprintf("Slower replies, waits of up to %v s", r.wait)
-	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", strings.Join(r.parts, ", "), strings.Join(r.kinds, ", "), strings.Join(r.places, ", "), clients, r.response)
-}
-
-func TestManualHasTheFaultTable(t *testing.T) {
-	var table strings.Builder
-	for _, r := range faultTable {
-		table.WriteString(r.markdown())
-	}
-	if page, err := os.ReadFile("../../docs/faults.md"); err != nil || !strings.Contains(string(page), "---|\n"+table.String()+"\n") {
-		t.Errorf("docs/faults.md (error: %v) must have these rows:\n%s", err, &table)
-	}
 }

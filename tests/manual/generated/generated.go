@@ -8,7 +8,7 @@ import (
 )
 
 // block matches an opening comment, the generated text and the closing comment.
-var block = regexp.MustCompile(`(?s)<!-- ([a-z]+): (go test \S+ -update) writes it -->\n(.*?)<!-- end of [a-z]+ -->\n`)
+var block = regexp.MustCompile(`(?s)<!-- ([a-z]+): (go test \S+(?: -run \S+)? -update) writes it -->\n(.*?)<!-- end of [a-z]+ -->\n`)
 
 // Check fails the test unless the named block of a page contains text. With update, it writes the block instead.
 func Check(t testing.TB, file, name, text string, update bool) {
