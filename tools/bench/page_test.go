@@ -95,9 +95,11 @@ func newestOnly(reports []*Report) {
 	}
 }
 
-// figures is a table of the rows that have targets, with a column for each machine.
+// figures is a table of the rows that have targets, with a column for each machine. It marks the figures that are not
+// from the newest report's commit.
 func figures(reports []*Report, ids []string) string {
-	var cases, machines, commits []string
+	commit := slices.MaxFunc(reports, func(a, b *Report) int { return a.Started.Compare(b.Started) }).Commit
+	var cases, machines []string
 	add := func(list *[]string, s string) {
 		if !slices.Contains(*list, s) {
 			*list = append(*list, s)
@@ -107,13 +109,16 @@ func figures(reports []*Report, ids []string) string {
 	for _, id := range ids {
 		for _, r := range reports {
 			machine, _, _ := strings.Cut(r.Machine, " ")
+			mark := ""
+			if r.Commit != commit {
+				mark = "†"
+			}
 			for _, row := range r.Rows {
 				if row.ID == id && row.Target != nil {
 					name := casePrefixes[id] + row.caption()
 					add(&cases, name)
 					add(&machines, machine)
-					add(&commits, fmt.Sprintf("`%.8s`", r.Commit))
-					cells[[2]string{name, machine}] = cell(row)
+					cells[[2]string{name, machine}] = cell(row) + mark
 				}
 			}
 		}
@@ -128,7 +133,7 @@ func figures(reports []*Report, ids []string) string {
 		}
 		b.WriteString(" |\n")
 	}
-	return b.String() + "\nMeasured with " + strings.Join(commits, ", ") + ".\n"
+	return b.String()
 }
 
 // casePrefixes explain cases that mean nothing without their row's code.
