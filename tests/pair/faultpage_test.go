@@ -42,15 +42,15 @@ func TestManualHasTheFaultTable(t *testing.T) {
 
 // faultLines returns a table row for each fault of a part, sorted by host.
 func faultLines(t *testing.T, part string) string {
+	hosts := of(onPrimary, onReplica, onBoth, onWitness)
+	byHost := func(a, b faultRow) int { return slices.Index(hosts, a.places[0]) - slices.Index(hosts, b.places[0]) }
 	var lines strings.Builder
-	for _, place := range []string{onPrimary, onReplica, onBoth, onWitness} {
-		for _, r := range faultTable {
-			if !slices.Contains(r.parts, part) || r.places[0] != place {
-				continue
-			}
-			for _, kind := range r.manualKinds(t) {
-				fmt.Fprintf(&lines, "| %s | %s | %s | %s | %s |\n", part, strings.Join(r.places, " or "), kind, r.clientsSee(), r.response)
-			}
+	for _, r := range slices.SortedStableFunc(slices.Values(faultTable), byHost) {
+		if !slices.Contains(r.parts, part) {
+			continue
+		}
+		for _, kind := range r.manualKinds(t) {
+			fmt.Fprintf(&lines, "| %s | %s | %s | %s | %s |\n", part, strings.Join(r.places, " or "), kind, r.clientsSee(), r.response)
 		}
 	}
 	return lines.String()
