@@ -1,8 +1,6 @@
 package audit
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -14,7 +12,7 @@ import (
 func BenchmarkQueries(b *testing.B) {
 	const rareEvents = 100
 	isRare := func(e Event) bool { return e.Detail["what"] == "add a user" }
-	for _, events := range []uint64{584_000, 5_840_000} {
+	for _, events := range []int{584_000, 5_840_000} {
 		b.Run(fmt.Sprint(events), func(b *testing.B) {
 			path := writeBusyLog(b, events, events/rareEvents)
 			expect := func(b *testing.B, found, want int) {
@@ -58,33 +56,18 @@ func BenchmarkQueries(b *testing.B) {
 
 // writeBusyLog writes a log in which every second event is an operation. Each event whose number is a multiple of
 // rareInterval adds a user.
-func writeBusyLog(b *testing.B, events, rareInterval uint64) (path string) {
-	const segmentEvents = 146_000 // about the default segment size
-	path, prev := logPath(b), genesis
-	for first := uint64(1); first <= events; first += segmentEvents {
-		f, err := os.Create(segmentPath(path, first))
-		if err != nil {
-			b.Fatal(err)
+func writeBusyLog(b *testing.B, events, rareInterval int) (path string) {
+	const segmentBytes = 64 << 20 // the default
+	path = logPath(b)
+	writeChain(b, path, events, segmentBytes, func(seq int) *Event {
+		e := &Event{Time: noon.Add(time.Duration(seq) * time.Minute), Host: "a", Kind: Assignment, Guest: fmt.Sprint("guest", seq%40)}
+		if seq%2 == 0 {
+			e.Kind, e.Detail = Operator, map[string]any{"what": "backup", "order_id": fmt.Sprint(seq)}
 		}
-		w := bufio.NewWriter(f)
-		for seq := first; seq < first+segmentEvents; seq++ {
-			e := Event{Seq: seq, Time: noon.Add(time.Duration(seq) * time.Minute), Host: "a", Kind: Assignment, Guest: fmt.Sprint("guest", seq%40), Prev: prev}
-			if seq%2 == 0 {
-				e.Kind, e.Detail = Operator, map[string]any{"what": "backup", "order_id": fmt.Sprint(seq)}
-			}
-			if seq%rareInterval == 0 {
-				e.Detail["what"] = "add a user"
-			}
-			line, err := e.encode()
-			if err != nil {
-				b.Fatal(err)
-			}
-			w.Write(line) // Flush returns its error
-			prev = e.Hash
+		if seq%rareInterval == 0 {
+			e.Detail["what"] = "add a user"
 		}
-		if err := errors.Join(w.Flush(), f.Close()); err != nil {
-			b.Fatal(err)
-		}
-	}
+		return e
+	})
 	return path
 }

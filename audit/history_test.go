@@ -15,29 +15,21 @@ import (
 	"time"
 )
 
-// script writes a log of n events without waiting for a disk, in segments of that size, and returns them.
-func script(t testing.TB, path string, n int, segment int) []Event {
+// writeChain writes a log of n events without waiting for a disk, in segments of that size, or in one file if it is 0.
+// It numbers and links the events that next returns.
+func writeChain(t testing.TB, path string, n, segment int, next func(seq int) *Event) {
 	t.Helper()
-	r := rand.New(rand.NewPCG(1, uint64(n)))
-	var all []Event
 	var file bytes.Buffer
-	first, prev, at := uint64(1), genesis, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	first, prev := uint64(1), genesis
 	write := func(name string) {
 		if err := os.WriteFile(name, file.Bytes(), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		file.Reset()
 	}
-	for i := range n {
-		at = at.Add(time.Duration(r.IntN(90)-10) * time.Second) // clocks are put back now and then
-		e := Event{Seq: uint64(i + 1), Time: at, Host: "a", Kind: []Kind{Fault, Heal, Operator}[r.IntN(3)], Guest: []string{"", "ehr", "pacs"}[r.IntN(3)], Prev: prev}
-		e.Actor = []string{"daemon", "user:jürgen", `o"neil\`}[r.IntN(3)]
-		if i == n/3 {
-			e.Guest, e.Actor = "rare", "user:rare"
-		}
-		if i%50 == 0 {
-			e.Detail = map[string]any{"reason": strings.Repeat("long ", r.IntN(2000))}
-		}
+	for seq := 1; seq <= n; seq++ {
+		e := next(seq)
+		e.Seq, e.Prev = uint64(seq), prev
 		line, err := e.encode()
 		if err != nil {
 			t.Fatal(err)
@@ -47,9 +39,29 @@ func script(t testing.TB, path string, n int, segment int) []Event {
 			first = e.Seq
 		}
 		file.Write(line)
-		all = append(all, e)
 	}
 	write(path)
+}
+
+// script writes a log of n random events in segments of that size, and returns them.
+func script(t testing.TB, path string, n int, segment int) []Event {
+	t.Helper()
+	r := rand.New(rand.NewPCG(1, uint64(n)))
+	all, at := make([]Event, n), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	writeChain(t, path, n, segment, func(seq int) *Event {
+		i := seq - 1
+		at = at.Add(time.Duration(r.IntN(90)-10) * time.Second) // clocks are put back now and then
+		e := &all[i]
+		*e = Event{Time: at, Host: "a", Kind: []Kind{Fault, Heal, Operator}[r.IntN(3)], Guest: []string{"", "ehr", "pacs"}[r.IntN(3)]}
+		e.Actor = []string{"daemon", "user:jürgen", `o"neil\`}[r.IntN(3)]
+		if i == n/3 {
+			e.Guest, e.Actor = "rare", "user:rare"
+		}
+		if i%50 == 0 {
+			e.Detail = map[string]any{"reason": strings.Repeat("long ", r.IntN(2000))}
+		}
+		return e
+	})
 	return all
 }
 

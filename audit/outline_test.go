@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -24,22 +23,17 @@ func TestFieldsAgreeWithJSON(t *testing.T) {
 
 // A query for a rare operation reads little of a log that is full of operations, even if each stretch has one.
 func TestIndexKnowsOperations(t *testing.T) {
-	path, prev := logPath(t), genesis
-	var log bytes.Buffer
+	path := logPath(t)
 	var rare []uint64
-	for seq := uint64(1); seq <= 10000; seq++ {
-		e := Event{Seq: seq, Time: noon, Host: "a", Kind: Operator, Prev: prev, Detail: map[string]any{"what": "backup", "order_id": fmt.Sprint(seq)}}
+	writeChain(t, segmentPath(path, 1), 10000, 0, func(seq int) *Event {
+		e := &Event{Time: noon, Host: "a", Kind: Operator, Detail: map[string]any{"what": "backup", "order_id": fmt.Sprint(seq)}}
 		if seq%800 == 0 {
-			e.Detail["what"], rare = "add a user", append(rare, seq)
+			e.Detail["what"], rare = "add a user", append(rare, uint64(seq))
 		}
-		line, err := e.encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		log.Write(line)
-		prev = e.Hash
-	}
-	if err := os.WriteFile(segmentPath(path, 1), log.Bytes(), 0o600); err != nil {
+		return e
+	})
+	log, err := os.Stat(segmentPath(path, 1))
+	if err != nil {
 		t.Fatal(err)
 	}
 	isRare := func(e Event) bool { return e.Detail["what"] == "add a user" }
@@ -49,12 +43,12 @@ func TestIndexKnowsOperations(t *testing.T) {
 			t.Errorf("found %v, want %v", got, want)
 		}
 		pieces, _, err := h.choose(t.Context(), []logFile{{path: segmentPath(path, 1), first: 1, closed: true}}, q)
-		read := 0
+		var read int64
 		for _, p := range pieces {
-			read += int(p.to - p.from)
+			read += p.to - p.from
 		}
-		if err != nil || read > log.Len()/8 {
-			t.Errorf("%d events take %d of %d bytes: %v", len(want), read, log.Len(), err)
+		if err != nil || read > log.Size()/8 {
+			t.Errorf("%d events take %d of %d bytes: %v", len(want), read, log.Size(), err)
 		}
 	}
 }
