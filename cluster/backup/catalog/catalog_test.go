@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,6 +63,35 @@ func TestPages(t *testing.T) {
 	must(t, c.Update(ctx, "g", func([]restorepoint.Point) []restorepoint.Point { return nil }))
 	if left := c.pages(); len(left) > 0 {
 		t.Errorf("pages are left: %v", left)
+	}
+}
+
+// The catalogue has room for a day of snapshots, five minutes apart, of each of 100 guests. docs/performance.md gives the logged size.
+func TestRoomForADayOfSnapshots(t *testing.T) {
+	const guests, perDay = 100, 288
+	c, r, start := newCatalog(t), mathrand.New(mathrand.NewPCG(1, 1)), time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	jitter := func() time.Duration { return time.Duration(r.Int64N(int64(time.Second))) }
+	must(t, c.Update(t.Context(), "ehr", func(points []restorepoint.Point) []restorepoint.Point {
+		for i := range uint64(perDay) {
+			at := start.Add(time.Duration(i)*5*time.Minute + jitter())
+			name, verified := at.Format("auto-20060102-150405"), at.Add(jitter())
+			points = append(points, restorepoint.Point{
+				ID: fmt.Sprintf("%012x", r.Uint64N(1<<48)), Kind: restorepoint.Snapshot, Guest: "ehr", UUID: "0b7e5c1a-93d4-4f68-a2c7-51e8d6f3b940",
+				Capture:  restorepoint.Capture{Time: at, Cluster: "a42259e2b5d0e350", Index: 1000*i + r.Uint64N(1000), Term: 3, Epoch: i<<16 + r.Uint64N(1<<16), GuestState: "running"},
+				Hardware: restorepoint.Hardware{MemoryBytes: 16 << 30, CPUs: 4, DiskBytes: map[string]uint64{"disk0": 100 << 30, "disk1": 2 << 40}},
+				Reflink:  true, Hosts: []string{"a"}, Directory: "/var/lib/pollux/snapshots/ehr.12/" + name, Number: 1, Name: name, Bytes: r.Int64N(1<<20) << 12,
+				Expires: at.Add(24 * time.Hour), Verified: verified, Recorded: verified, AgeFrom: at.Add(jitter()),
+			})
+		}
+		return points
+	}))
+	size := 0
+	for _, p := range c.pages()["ehr"] {
+		size += guests * len(p.Body)
+	}
+	t.Logf("%d such guests take %.1f MiB", guests, float64(size)/(1<<20))
+	if listed := len(c.List("ehr")); listed != perDay || size > catalogBytes {
+		t.Errorf("%d of %d snapshots are listed, and all guests need %d of %d bytes", listed, perDay, size, catalogBytes)
 	}
 }
 
