@@ -44,7 +44,7 @@ func TestPageHasTheReportsFigures(t *testing.T) {
 		}
 		reports = append(reports, r)
 	}
-	newestOnly(reports)
+	checkOneCommit(t, files, reports)
 
 	for name, ids := range pageTables {
 		generated.Check(t, pageFile, name, figures(reports, ids), *update)
@@ -84,21 +84,26 @@ func mostMeasured(reports []*Report) (machine string) {
 	return machine
 }
 
-// newestOnly takes rows away that a later report of the same machine has, too.
-func newestOnly(reports []*Report) {
-	for _, r := range reports {
-		r.Rows = slices.DeleteFunc(r.Rows, func(old Row) bool {
-			return slices.ContainsFunc(reports, func(other *Report) bool {
-				return other.Machine == r.Machine && other.Started.After(r.Started) && slices.ContainsFunc(other.Rows, func(n Row) bool { return n.ID == old.ID && n.Case == old.Case })
-			})
-		})
+// checkOneCommit fails unless all reports are of the same commit, and no figure is in two of them.
+func checkOneCommit(t *testing.T, files []string, reports []*Report) {
+	type figure struct{ machine, id, name string }
+	source := map[figure]string{}
+	for i, r := range reports {
+		if r.Commit == "" || r.Commit != reports[0].Commit {
+			t.Errorf("%s is of commit %q, and %s of %q: measure all figures on one commit", files[i], r.Commit, files[0], reports[0].Commit)
+		}
+		for _, row := range r.Rows {
+			f := figure{r.Machine, row.ID, row.Case}
+			if other, ok := source[f]; ok {
+				t.Errorf("%s and %s both have %s, %s: keep one", other, files[i], row.ID, row.Case)
+			}
+			source[f] = files[i]
+		}
 	}
 }
 
-// figures is a table of the rows that have targets, with a column for each machine. It marks the figures that are not
-// from the newest report's commit.
+// figures is a table of the rows that have targets, with a column for each machine.
 func figures(reports []*Report, ids []string) string {
-	commit := slices.MaxFunc(reports, func(a, b *Report) int { return a.Started.Compare(b.Started) }).Commit
 	var cases, machines []string
 	add := func(list *[]string, s string) {
 		if !slices.Contains(*list, s) {
@@ -109,16 +114,12 @@ func figures(reports []*Report, ids []string) string {
 	for _, id := range ids {
 		for _, r := range reports {
 			machine, _, _ := strings.Cut(r.Machine, " ")
-			mark := ""
-			if r.Commit != commit {
-				mark = "†"
-			}
 			for _, row := range r.Rows {
 				if row.ID == id && row.Target != nil {
 					name := casePrefixes[id] + row.caption()
 					add(&cases, name)
 					add(&machines, machine)
-					cells[[2]string{name, machine}] = cell(row) + mark
+					cells[[2]string{name, machine}] = cell(row)
 				}
 			}
 		}
