@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
@@ -77,6 +78,11 @@ done 2>/dev/null`, guest)
 		t.Errorf("a guest that fits on no node: %q", got)
 	}
 	s.must("a guest stops", s.c.Stop(ctx, "first", true))
+	// A process that copies its disks keeps the node, because a start would run the guest in it.
+	_, err := s.c.Wait(ctx, "first", "has two copies and no process", func(g *console.Guest) bool {
+		return g.Assignment.SecondDisk() != "" && len(g.Processes) == 0
+	})
+	s.must("its disks are copied", err)
 	if got := start("fourth", "b,a"); got != first {
 		t.Errorf("its node is not reused: %q", got)
 	}
