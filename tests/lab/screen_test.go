@@ -121,8 +121,9 @@ func TestInstallerOnTheScreen(t *testing.T) {
 		chromium.Do(t, o.tab, name, chromedp.Click(chromedp.CSS(fmt.Sprintf("button[aria-label='Send %s']", name))))
 	}
 	waitForText("is not running")
-	s.must("it is started", s.c.Start(ctx, "g"))
+	// Losing a mirror after the start would stall the screen until the firmware no longer waits for Esc.
 	s.must("b is off, which leaves the CPUs to the installer", b.PowerCut())
+	s.must("it is started", s.c.Start(ctx, "g"))
 	o.reads("Boot Maintenance Manager", func() { button("Esc") })
 	o.sees("firmware", grey(0x90, 0xd0, 0.3, 1))
 	button("Ctrl+Alt+Del")
