@@ -72,6 +72,9 @@ func (k *Supervisor) copyTurn(v reconcile.View, procs []*process.Process) bool {
 	}
 	c.wanted, c.hurry = true, false
 	problem := v.Pair.Target + " has not accepted the disks"
+	if !slices.ContainsFunc(v.Processes, func(o reconcile.Process) bool { return o.Ready }) {
+		problem = cmp.Or(k.starts.why, "the process that sends the disks has not started")
+	}
 	for _, p := range procs {
 		if _, s, _ := p.LastReport(); s.Ahead != nil {
 			if problem = cmp.Or(s.Ahead.Error, "the disks do not respond"); s.Ahead.Error == "" && s.Ahead.Bytes != c.bytes {
