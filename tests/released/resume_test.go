@@ -37,6 +37,7 @@ func TestFixtureGuestRuns(t *testing.T) {
 		r.pollux(t, "a", "guest snapshot revert ledger kept --yes")
 		resume("snapshot")
 		r.pollux(t, "s", "site takeover north --bridge lan=lan --yes")
+		r.pollux(t, "s", "guest start ledger") // north last reported it as not running, so it stays stopped
 		checkLedgerKeys(t, "backup3", has)
 	})
 }
