@@ -12,6 +12,14 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/scenario/dicom"
 )
 
+// dicomCommand returns the command line of a DCMTK client. Its timeouts replace the defaults of 30 and 60 s, which a
+// failover between emulated hosts can exceed.
+func (s *stage) dicomCommand(program string, options ...string) []string {
+	timeout := fmt.Sprint(waitTimeout.Seconds())
+	argv := []string{program, "-v", "-aet", images.ClientTitle, "-aec", images.DICOMTitle, "--acse-timeout", timeout, "--dimse-timeout", timeout}
+	return append(append(argv, options...), s.address, fmt.Sprint(images.DICOMPort))
+}
+
 // store sends a study to the server, on one association.
 func (s *stage) store(d dicom.Study) *clientProcess {
 	s.Helper()
@@ -22,8 +30,8 @@ func (s *stage) store(d dicom.Study) *clientProcess {
 	if err := d.Write(s.outside(name)); err != nil {
 		s.Fatal(err)
 	}
-	return s.start("Received Store Response (Success)", "storescu", "-v", "-aet", images.ClientTitle, "-aec", images.DICOMTitle,
-		"--scan-directories", s.address, fmt.Sprint(images.DICOMPort), s.inside(name))
+	argv := s.dicomCommand("storescu", "--socket-timeout", "0", "--scan-directories")
+	return s.start("Received Store Response (Success)", append(argv, s.inside(name))...)
 }
 
 // stored waits until a study is stored.
@@ -45,17 +53,12 @@ func (s *stage) fetch(d dicom.Study, move bool) *clientProcess {
 	if err := os.MkdirAll(s.outside(dir), 0o777); err != nil {
 		s.Fatal(err)
 	}
-	argv := []string{"getscu"}
+	query := []string{"-S", "-od", s.inside(dir), "-k", "QueryRetrieveLevel=STUDY", "-k", "StudyInstanceUID=" + d.UID()}
 	if move {
-		argv = []string{"movescu", "-aem", images.ClientTitle, "--port", fmt.Sprint(images.ClientDICOMPort)}
+		query = append(query, "-aem", images.ClientTitle, "--port", fmt.Sprint(images.ClientDICOMPort))
+		return s.start("Received Store Request", s.dicomCommand("movescu", query...)...)
 	}
-	argv = append(argv, "-v", "-S", "-aet", images.ClientTitle, "-aec", images.DICOMTitle, "-od", s.inside(dir),
-		"-k", "QueryRetrieveLevel=STUDY", "-k", "StudyInstanceUID="+d.UID(), s.address, fmt.Sprint(images.DICOMPort))
-	mark := "Received C-STORE Request"
-	if move {
-		mark = "Received Store Request"
-	}
-	return s.start(mark, argv...)
+	return s.start("Received C-STORE Request", s.dicomCommand("getscu", query...)...)
 }
 
 // fetched waits until a study has arrived and checks every image.
@@ -74,7 +77,7 @@ func (s *stage) dicomUp() {
 	s.eventually("the DICOM server answers", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		_, err := s.run(ctx, nil, "echoscu", "-aet", images.ClientTitle, "-aec", images.DICOMTitle, s.address, fmt.Sprint(images.DICOMPort))
+		_, err := s.run(ctx, nil, s.dicomCommand("echoscu")...)
 		return err
 	})
 }
