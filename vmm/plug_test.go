@@ -49,19 +49,18 @@ func TestHotPlug(t *testing.T) {
 		}
 	}
 	must(m.Boot())
+	release := m.holdVCPUs() // the guest must not use the PCI ports meanwhile
 	start(t, m)
-	must(m.exclusive(m.gate.runs, func() error { // the guest must not use the PCI ports meanwhile
-		tap, _ := wire(t)
-		must(m.AddDisk(DiskConfig{File: disk(t, 1<<20), Slot: 8}))
-		must(m.AddNet(NetConfig{Tap: tap, MAC: guestMAC, Slot: 7}))
-		if m.AddDisk(DiskConfig{File: disk(t, 1<<20), Slot: 8}) == nil || m.AddDisk(DiskConfig{File: disk(t, 1<<20), Slot: 6}) == nil {
-			t.Error("a slot is given twice, or one that the tables do not have")
-		}
-		if inSlot(m, 8) != none || inSlot(m, 7) != none {
-			t.Error("the guest sees devices that are only ready")
-		}
-		return nil
-	}))
+	tap, _ := wire(t)
+	must(m.AddDisk(DiskConfig{File: disk(t, 1<<20), Slot: 8}))
+	must(m.AddNet(NetConfig{Tap: tap, MAC: guestMAC, Slot: 7}))
+	if m.AddDisk(DiskConfig{File: disk(t, 1<<20), Slot: 8}) == nil || m.AddDisk(DiskConfig{File: disk(t, 1<<20), Slot: 6}) == nil {
+		t.Error("a slot is given twice, or one that the tables do not have")
+	}
+	if inSlot(m, 8) != none || inSlot(m, 7) != none {
+		t.Error("the guest sees devices that are only ready")
+	}
+	release()
 	before := state()
 	if !m.SetDesired(8, Plugged) || !m.SetDesired(7, Plugged) || peek(m, inserted) != 1<<7|1<<8 || peek(m, inserted) != 0 ||
 		peek(m, platform.PMBase+platform.GPE0Offset)&(1<<platform.GPESlots) == 0 {
@@ -105,7 +104,7 @@ func TestHotPlug(t *testing.T) {
 	if must(other.LoadState(after)); inSlot(other, 8) != aDisk || inSlot(other, 7) != none || peek(other, inserted) != 1<<7 {
 		t.Error("a machine that lacks the NIC does not run the guest without it, or does not notify it")
 	}
-	tap, _ := wire(t)
+	tap, _ = wire(t)
 	must(other.AddNet(NetConfig{Tap: tap, MAC: guestMAC, Slot: 7}))
 	if must(other.LoadState(after)); inSlot(other, 7) != aNIC {
 		t.Error("the NIC is not there")
