@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,16 +19,14 @@ import (
 func TestQualifyAPair(t *testing.T) {
 	Need(t)
 	needEmulation(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
-	defer cancel()
-	l := New(t, Options{RealTime: true, Hosts: []HostOptions{{Name: "a", CPU: AMD}, {Name: "b", CPU: Milan}}})
-	c, err := l.Cluster(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ctx := stepTimeout(t)
+	// The injected hangs last four times the silence timeout.
+	s := try(ctx, t, Options{Silence: 5 * time.Second, Hosts: []HostOptions{{Name: "a", CPU: AMD}, {Name: "b", CPU: Milan}}})
+	l, c := s.l, s.c
 	a, b := l.Host("a"), l.Host("b")
-	// The hosts' disks lie on one that other tests use, and their clocks begin with a whole second.
-	accept := []string{"--accept", "pair.disk=a shared one", "--accept", "pair.clock=set by hand"}
+	// The hosts share their disk with other tests. Their clocks count instructions, so they drift apart under load;
+	// tests/e2e qualifies a pair whose clocks agree.
+	accept := []string{"--accept", "pair.disk=a shared one", "--accept", "pair.clock=emulated", "--accept", "pair.clock.rate=emulated"}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -70,7 +67,7 @@ func TestQualifyAPair(t *testing.T) {
 		if len(wrong) > 0 {
 			t.Errorf("%s: not named are %v", name, wrong)
 		}
-		must(a.Get(ctx, page, filepath.Join(l.Dir, name+".html")))
+		s.must("the report "+name+" is saved", a.Get(ctx, page, filepath.Join(l.Dir, name+".html")))
 		return r
 	}
 	warned := func(r qualify.Report, id, wantText string) {
@@ -84,16 +81,19 @@ func TestQualifyAPair(t *testing.T) {
 
 	// The witness is not emulated, and lies on this machine: what it is like is no matter here.
 	out, _ := c.Witness.Command(ctx, l.options.Pollux, "qualify", "--config", filepath.Join(c.Witness.Dir, "pollux.toml"), "-o", "json").Output()
-	if s := string(out); !strings.Contains(s, `"machine.witness"`) || strings.Contains(s, `"kvm.device"`) {
-		t.Errorf("a witness is taken for a host: %s", s)
+	if report := string(out); !strings.Contains(report, `"machine.witness"`) || strings.Contains(report, `"kvm.device"`) {
+		t.Errorf("a witness is taken for a host: %s", report)
 	}
 
 	// Guests of --cpu pair go from one generation to the other and back. Others do not.
 	r := check("fit", 0, nil, append(accept, "--rounds", "1")...)
 	warned(r, "pair.cpu.host", "a lacks the CPU features")
+	warned(r, "pair.clock.rate", "by more than NTP can correct")
 
 	must(b.SlowDisk(5))
-	on(b, fmt.Sprintf("date -s @%d", time.Now().Add(time.Hour).Unix()))
+	now, err := a.Exec(ctx, "date", "+%s")
+	must(err)
+	on(b, fmt.Sprintf("date -s @$((%s + 3600))", strings.TrimSpace(now)))
 	on(b, "ifconfig repl0 mtu 1400; until rmmod kvm_amd 2>/dev/null; do sleep 1; done") // the guest's process may still be ending
 	r = check("faults", 12, [][3]string{
 		{"pair.kvm", "b", "/dev/kvm"},
@@ -107,11 +107,11 @@ func TestQualifyAPair(t *testing.T) {
 	must(b.Replace(ctx, Dhyana))
 	must(b.PowerOn(ctx))
 	must(until(ctx, "the cluster knows the new CPU", time.Second, func() (bool, error) {
-		s, err := c.ClusterStatus(ctx)
+		status, err := c.ClusterStatus(ctx)
 		if err != nil {
 			return false, err
 		}
-		for _, m := range s.Members {
+		for _, m := range status.Members {
 			if m.Name == "b" && m.CPU != nil && m.State == "alive" && m.CPU.Vendor == "HygonGenuine" {
 				return true, nil
 			}
